@@ -42,8 +42,8 @@ func TestEveryFieldIsCarried(t *testing.T) {
 			{Name: "b", Type: "Binary.png", Binary: []byte{0, 0xff}}, {Name: "n", Type: "Number.int", Text: "007"},
 			{Name: "quotes", Type: "String", Text: strings.Repeat(`"`, 40)}, {Name: "t", Type: "String", Text: "<订单>\n😀"},
 		},
-		System:      client.SystemAttributes{TraceHeader: "Root=1", Subject: "é", Structure: "json"},
-		MessageKeys: client.MessageKeys{GroupID: "g", DedupID: "d", Priority: client.PriorityLow},
+		System:  client.SystemAttributes{TraceHeader: "Root=1", Subject: "é", Structure: "json"},
+		GroupID: "g", DedupID: "d", Priority: client.PriorityLow,
 	}
 	for _, v := range []reflect.Value{reflect.ValueOf(sent), reflect.ValueOf(sent.System)} {
 		for _, field := range reflect.VisibleFields(v.Type()) {
@@ -150,7 +150,7 @@ func TestInvalidAttributesAreRefused(t *testing.T) {
 func TestDuplicatesAreReported(t *testing.T) {
 	withIDs := func(ids string) (messages []client.Content) {
 		for id := range strings.FieldsSeq(ids) {
-			messages = append(messages, client.Content{Body: id, MessageKeys: client.MessageKeys{GroupID: id, DedupID: id}})
+			messages = append(messages, client.Content{Body: id, GroupID: id, DedupID: id})
 		}
 		return messages
 	}

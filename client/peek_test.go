@@ -25,9 +25,11 @@ func TestPeek(t *testing.T) {
 	})
 	require.NoError(t, err)
 	require.Equal(t, &client.PeekPage{Next: "0-0-7", Searched: 9, Messages: []client.PeekedMessage{
-		{State: "ready", Size: 9, Message: client.Message{ID: "5", Body: "\xff", Enqueued: time.Unix(1700000000, 0)}},
-		{State: client.StateDead, DeadLetterReason: client.ReasonReceives, Position: "0-0-6", Size: 1, Message: client.Message{ID: "6", Body: "b", Enqueued: time.Unix(1700000001, 0), FirstDequeue: time.Unix(1700000002, 0), DequeueCount: 3,
-			Origin: &client.Origin{QueueID: "queue-1", Enqueued: time.Unix(1700000000, 0), DequeueCount: 2}}},
+		{State: "ready", Size: 9, ID: "5", Body: "\xff", Enqueued: time.Unix(1700000000, 0)},
+		{
+			State: client.StateDead, DeadLetterReason: client.ReasonReceives, Position: "0-0-6", Size: 1, ID: "6", Body: "b", Enqueued: time.Unix(1700000001, 0), FirstDequeue: time.Unix(1700000002, 0), DequeueCount: 3,
+			Origin: &client.Origin{QueueID: "queue-1", Enqueued: time.Unix(1700000000, 0), DequeueCount: 2},
+		},
 	}}, page)
 	for name, value := range map[string]string{
 		"Action": "PeekMessage", "queueName": "orders", "state": "all", "newestFirst": "1", "position": "0-0-5", "numOfMsg": "2", "maxBodySize": "1", "startEnqueueTime": "17",

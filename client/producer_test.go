@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -249,10 +250,8 @@ func TestProducerRepeats(t *testing.T) {
 // If the service rejects one message, the other messages of its batch are still stored.
 func TestProducerSplitsRefusedBatches(t *testing.T) {
 	server := &sends{answer: func(bodies []string) *tcptest.Answer {
-		for _, b := range bodies {
-			if b == "bad" {
-				return &tcptest.Answer{Result: 10230, Error: "exceed maximum message size"}
-			}
+		if slices.Contains(bodies, "bad") {
+			return &tcptest.Answer{Result: 10230, Error: "exceed maximum message size"}
 		}
 		return nil
 	}}

@@ -125,8 +125,10 @@ func (q *queue) upstream(s *tcptest.Session, r *tcptest.Request) *upstream {
 		must(err)
 		l = &upstream{Conn: conn, asked: make(map[int64]*tcptest.Request)}
 		q.lines[s] = l
-		login, err := tcppb.Frame(&tcppb.CMQProto{Cmd: proto.Int32(1020), Seqno: proto.Int64(-1), TcpAuth: &tcppb.Auth{SecretId: proto.String(testID),
-			ClientId: proto.String("c"), SignatureMethod: proto.String("sha256"), Signature: proto.String(auth.SignConnect("c", testID, testKey, true))}})
+		login, err := tcppb.Frame(&tcppb.CMQProto{Cmd: proto.Int32(1020), Seqno: proto.Int64(-1), TcpAuth: &tcppb.Auth{
+			SecretId: new(testID),
+			ClientId: new("c"), SignatureMethod: new("sha256"), Signature: new(auth.SignConnect("c", testID, testKey, true)),
+		}})
 		must(err)
 		_, err = l.Write(login)
 		must(err)

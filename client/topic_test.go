@@ -133,8 +133,10 @@ func TestTopicRequests(t *testing.T) {
 	next = `{"code":0,"message":"","requestId":"1","topicOwner":"1","msgCount":9,"protocol":"http","protocal":"http","endpoint":"http://h","notifyStrategy":"BACKOFF_RETRY","notifyContentFormat":"JSON","createTime":4,"lastModifyTime":5,"filterTag":["red"],"filterTags":["red"],"bindingKey":["a.*"],"bindindKey":["a.*"]}`
 	sub, err := topic.Subscription(ctx, "s")
 	is("Action=GetSubscriptionAttributes&subscriptionName=s&topicName=news")
-	require.Equal(t, &client.SubscriptionAttributes{Subscription: client.Subscription{Protocol: "http", Endpoint: "http://h", NotifyStrategy: "BACKOFF_RETRY", NotifyContentFormat: "JSON",
-		FilterTags: []string{"red"}, BindingKeys: []string{"a.*"}}, MsgCount: 9, Created: time.Unix(4, 0), Modified: time.Unix(5, 0)}, sub)
+	require.Equal(t, &client.SubscriptionAttributes{
+		Protocol: "http", Endpoint: "http://h", NotifyStrategy: "BACKOFF_RETRY", NotifyContentFormat: "JSON",
+		FilterTags: []string{"red"}, BindingKeys: []string{"a.*"}, MsgCount: 9, Created: time.Unix(4, 0), Modified: time.Unix(5, 0),
+	}, sub)
 
 	next = `{"code":0,"message":"","requestId":"1","topicOwner":"1","msgCount":0,"protocol":"http","protocal":"http","endpoint":"http://h","notifyStrategy":"BACKOFF_RETRY","notifyContentFormat":"JSON","createTime":4,"lastModifyTime":5,"filterTag":[],"filterTags":[],"bindingKey":[],"bindindKey":[],` +
 		`"pushSigned":true,"rateLimit":5,"concurrency":2,"ordered":true,"paused":true,"deadLetterQueueName":"dead","ca":"PEM"}`

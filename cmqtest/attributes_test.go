@@ -37,7 +37,7 @@ func TestTheSDKCopiesAMessageOfSQSWithoutLoss(t *testing.T) {
 		require.Equal(t, element(t, sent, "MessageId"), m.UUID)
 		require.NotEmpty(t, m.Sender)
 		require.Equal(t, client.Content{
-			Body: "x", Attributes: typedAttributes, System: client.SystemAttributes{TraceHeader: "Root=1"}, MessageKeys: client.MessageKeys{GroupID: "g"},
+			Body: "x", Attributes: typedAttributes, System: client.SystemAttributes{TraceHeader: "Root=1"}, GroupID: "g",
 		}, m.Content())
 
 		// SQS cannot show an empty attribute, and must leave it out of its digest.

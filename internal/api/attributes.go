@@ -129,13 +129,14 @@ const DefaultMaxInFlight = 120_000
 
 // DefaultQueueAttributes returns the defaults of the published API. It documents no defaults for transactions.
 func DefaultQueueAttributes() QueueAttributes {
-	return QueueAttributes{MaxMsgSize: 65536, ShardAttributes: ShardAttributes{
+	return QueueAttributes{
+		MaxMsgSize:        65536,
 		MaxMsgHeapNum:     100_000_000,
 		VisibilityTimeout: 30 * time.Second,
 		MsgRetention:      345600 * time.Second,
 		Transaction:       TransactionPolicy{FirstQueryInterval: 5 * time.Second, MaxQueryCount: 15},
 		MaxInFlight:       DefaultMaxInFlight,
-	}}
+	}
 }
 
 // MaxLifetime returns the longest time for which a message is stored. That is its retention or, if it is dead-lettered by age, the

@@ -31,8 +31,8 @@ func TestBytesOfDerivedValues(t *testing.T) {
 func TestBytesOfMessageAttributes(t *testing.T) {
 	all := MessageAttributes{
 		Typed:  []TypedAttribute{{Name: "a", Type: "Number.int", Value: []byte("1")}, {Name: "b", Type: "String", Value: []byte("2")}},
-		Sender: "3", SystemAttributes: SystemAttributes{TraceHeader: "4", Subject: "5", Structure: JSONStructure}, Sequence: 6,
-		MessageKeys: MessageKeys{GroupID: "7", DedupID: "8", Priority: PriorityUrgent},
+		Sender: "3", TraceHeader: "4", Subject: "5", Structure: JSONStructure, Sequence: 6,
+		GroupID: "7", DedupID: "8", Priority: PriorityUrgent,
 	}
 	golden.Bytes(t, "attributes of a message with every field", Level3, all.Pack().Bytes())
 }

@@ -23,9 +23,9 @@ func TestEveryFieldIsCarried(t *testing.T) {
 			{"b", "Binary.png", []byte{0, 0xff}}, {"empty", "String", nil}, {"n", "Number.int", []byte("007")},
 			{"quotes", "String", []byte(strings.Repeat(`"`, 40))}, {"订单", "String", []byte("<two>\nlines")},
 		},
-		SystemAttributes: SystemAttributes{TraceHeader: "Root=1", Subject: "é", Structure: JSONStructure},
-		MessageKeys:      MessageKeys{GroupID: "g", DedupID: "d", Priority: PriorityLow},
-		Sender:           "7", Sequence: 8, Copy: "00000000ab",
+		TraceHeader: "Root=1", Subject: "é", Structure: JSONStructure,
+		GroupID: "g", DedupID: "d", Priority: PriorityLow,
+		Sender: "7", Sequence: 8, Copy: "00000000ab",
 	}
 	requireNoEmptyField(t, Content{[]byte("x"), all})
 	requireNoEmptyField(t, all.Typed[0])

@@ -54,7 +54,7 @@ func TestSummaryOmitsErrorsIfThereAreTooMany(t *testing.T) {
 }
 
 func TestWithHeadersKeepsWhatIsNotEdited(t *testing.T) {
-	before := MessageAttributes{MessageKeys: MessageKeys{GroupID: "g"}, Typed: []TypedAttribute{
+	before := MessageAttributes{GroupID: "g", Typed: []TypedAttribute{
 		{"blob", "Binary", []byte{0}}, {"changed", "Number", []byte("1")}, {"kept", "Number.int", []byte("2")}, {"removed", "String", []byte("x")},
 	}}
 	after := before.Pack().WithHeaders(PackedFrom([]byte(`{"added":"a","changed":"one","kept":"2"}`))).Unpack()

@@ -48,10 +48,11 @@ func TestSettingsApply(t *testing.T) {
 	all := QueueSettings{MaxMsgHeapNum: n(1), PollingWaitSeconds: n(2), VisibilityTimeout: n(3), MaxMsgSize: n(4), MsgRetentionSeconds: n(600),
 		RewindSeconds: n(6), Trace: &yes, Transaction: &yes, FirstQueryInterval: n(8), MaxQueryCount: n(9), MaxInFlight: n(10), DeadLetter: &DeadLetterSettings{Queue: "d", Policy: PolicyAge, MaxTimeToLive: 500}}
 	got, err := all.Apply(DefaultQueueAttributes(), 7)
-	want := QueueAttributes{PollingWait: 2 * time.Second, MaxMsgSize: 4, Trace: true, ShardAttributes: ShardAttributes{
+	want := QueueAttributes{
+		PollingWait: 2 * time.Second, MaxMsgSize: 4, Trace: true,
 		MaxMsgHeapNum: 1, VisibilityTimeout: 3 * time.Second, MsgRetention: 600 * time.Second, Rewind: 6 * time.Second,
 		Transaction: TransactionPolicy{On: true, FirstQueryInterval: 8 * time.Second, MaxQueryCount: 9}, MaxInFlight: 10, DeadLetter: DeadLetterPolicy{Queue: 7, Policy: PolicyAge, MaxTimeToLive: 500 * time.Second},
-	}}
+	}
 	if err != nil || got != want {
 		t.Errorf("all given: %+v, %v", got, err)
 	}

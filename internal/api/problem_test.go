@@ -24,6 +24,6 @@ func TestProblemsOfASubscription(t *testing.T) {
 	require.Equal(t, []Problem{ProblemNoAgent}, push.Problems(&Load{Oldest: old}, nil, ProblemNoAgent))
 
 	toQueue := Subscription{Protocol: ProtocolQueue, Endpoint: "orders"}
-	stuck := &QueueLoad{Queue: new(Queue), Load: Load{Oldest: old, BlockedGroups: 1}}
+	stuck := &QueueLoad{Queue: new(Queue), Oldest: old, BlockedGroups: 1}
 	require.Equal(t, []Problem{ProblemQueueBlocked}, toQueue.Problems(new(Load), stuck, ""))
 }

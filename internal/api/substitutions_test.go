@@ -8,7 +8,7 @@ import (
 
 func TestEachQueueReadsOnlyItsOwnSubstitution(t *testing.T) {
 	for _, attributes := range []PackedAttributes{
-		{}, packHeaders(map[string]string{"k": "v"}), (&MessageAttributes{Sequence: 1, Copy: SharedCopy, MessageKeys: MessageKeys{GroupID: "g"}}).Pack(),
+		{}, packHeaders(map[string]string{"k": "v"}), (&MessageAttributes{Sequence: 1, Copy: SharedCopy, GroupID: "g"}).Pack(),
 	} {
 		stored := Message{Body: []byte("(..)"), Attributes: attributes.WithSubstitutions(1, []Substitution{{7, "ab"}, {8, "cd"}})}
 		require.Equal(t, attributes.Hashes(), stored.Attributes.Hashes())

@@ -46,7 +46,7 @@ func TestSuggestedWordsAreNotCommands(t *testing.T) {
 			found, _, err := root.Find(strings.Fields(ours))
 			require.NoError(t, err)
 			require.Equal(t, "cmq "+ours, found.CommandPath())
-			for _, word := range strings.Fields(words) {
+			for word := range strings.FieldsSeq(words) {
 				require.False(t, seen[word], "%s %s leads to two commands", path, word)
 				seen[word] = true
 				for _, c := range cmd.Commands() {

@@ -82,6 +82,6 @@ func TestOldestHandlerErrorsAreForgotten(t *testing.T) {
 	}
 	require.NotContains(t, h.texts, other)
 	require.Len(t, h.texts[testShard], maxHandlerErrors)
-	dead := []broker.InTransit{{LaneSeq: command.LaneSeq{Seq: 0}}, {LaneSeq: command.LaneSeq{Seq: maxHandlerErrors}}}
+	dead := []broker.InTransit{{Seq: 0}, {Seq: maxHandlerErrors}}
 	require.Equal(t, map[int]string{1: "handler failed: x"}, h.errorsOf(testShard, dead))
 }

@@ -128,7 +128,7 @@ func New(cfg Config) *Machine {
 		cfg.FS = store.Readable(cfg.FS, cfg.Logger)
 	}
 	cfg.Memory = cmp.Or(cfg.Memory, new(Memory))
-	m := &Machine{replicaState: replicaState{cfg: cfg, pushes: make(pushStatuses)}, builder: command.NewBuilder()}
+	m := &Machine{cfg: cfg, pushes: make(pushStatuses), builder: command.NewBuilder()}
 	m.sequences, m.policyChanges = make(map[api.ShardID]uint64), make(map[api.ShardID]uint64)
 	m.connectParts()
 	m.reset()

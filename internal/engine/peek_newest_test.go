@@ -77,7 +77,7 @@ func TestBackwardPeekOfVeryManyGroupsListsTheNewestMessageFirst(t *testing.T) {
 		for ; lo < hi; lo += 16 {
 			call := new(api.Send)
 			for i := lo; i < lo+16; i++ {
-				call.Add(api.Content{Body: []byte(strconv.Itoa(i)), MessageAttributes: api.MessageAttributes{MessageKeys: api.MessageKeys{GroupID: strconv.Itoa(i)}}})
+				call.Add(api.Content{Body: []byte(strconv.Itoa(i)), GroupID: strconv.Itoa(i)})
 			}
 			require.Nil(t, r.do(api.Request{Call: call}).Err)
 		}

@@ -32,7 +32,7 @@ func rigWithGroup(t *testing.T) (r *rig, ask func(api.Call) *api.Reply, handles 
 		VisibilityTimeout: time.Minute, MsgRetention: time.Hour, Groups: api.GroupPolicy{FIFO: true},
 		DeadLetter: api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 5},
 	}})
-	send, keys := new(api.Send), api.MessageAttributes{MessageKeys: api.MessageKeys{GroupID: "g"}}
+	send, keys := new(api.Send), api.MessageAttributes{GroupID: "g"}
 	for _, body := range []string{"a", "b", "c"} {
 		send.Add(api.Content{Body: []byte(body), MessageAttributes: keys})
 	}

@@ -101,7 +101,7 @@ func (m *Machine) recallMessages(id api.ShardID, ask *api.ReadForReport) *Result
 // runsOf converts spans of positions into runs to scan. A span in the prepared lane names a single message.
 func (m *Machine) runsOf(id api.ShardID, spans []api.Span) (runs []broker.ViewRun) {
 	for _, p := range spans {
-		run := broker.ViewRun{LaneSeq: command.LaneSeq{Lane: p.Lane, Seq: p.Seq}, N: p.N}
+		run := broker.ViewRun{Lane: p.Lane, Seq: p.Seq, N: p.N}
 		if p.Lane == broker.PreparedLane {
 			half, there := m.b.PreparedMessage(id, api.MsgID(p.Seq))
 			run.Prepared, run.N = half, 1

@@ -165,8 +165,10 @@ func (n *AuditBuffer) recordReplay(t *Target, action string, from time.Time, out
 	if n == nil {
 		return
 	}
-	record := api.AuditCount{Actor: t.caller.actor(), Action: action, On: t.resourceName()}
-	record.Subscription = t.subscription
+	record := api.AuditCount{
+		Actor: t.caller.actor(), Action: action, On: t.resourceName(),
+		Subscription: t.subscription,
+	}
 	if !from.IsZero() {
 		record.ReplayFrom = from.UTC().Format(time.RFC3339Nano)
 	}
@@ -266,5 +268,5 @@ func host(client netip.AddrPort) string {
 
 // RecordAuthFailure records a request that was refused because its signature was invalid or missing.
 func (n *AuditBuffer) RecordAuthFailure(from netip.AddrPort, key string, why *api.Error) {
-	n.RecordRefusal(api.AuditCount{Actor: api.Actor{Key: key[:min(len(key), api.MaxTemporaryID)], Address: host(from)}, Action: "Sign", Refusal: why.Text})
+	n.RecordRefusal(api.AuditCount{Key: key[:min(len(key), api.MaxTemporaryID)], Address: host(from), Action: "Sign", Refusal: why.Text})
 }

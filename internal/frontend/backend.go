@@ -28,7 +28,7 @@ func NewBackend(u Unguarded) *Backend { return NewBackendWithClock(u, nil) }
 
 // NewBackendWithClock is like NewBackend, but evaluates the time conditions of policies with c. A nil c means the real clock.
 func NewBackendWithClock(u Unguarded, c clock.Clock) *Backend {
-	return &Backend{Guard: Guard{unguarded: u, clock: clock.OrReal(c)}, resendLocks: new(queueLocks)}
+	return &Backend{unguarded: u, clock: clock.OrReal(c), resendLocks: new(queueLocks)}
 }
 
 // unguardedFor returns the implementation that executes actions on t. It panics if t did not come from the Guard.

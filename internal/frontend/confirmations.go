@@ -121,7 +121,7 @@ func (b *Backend) UnsubscribeByLink(ctx context.Context, caller *Caller, owner, 
 // recordRefusedLink records the refusal of a request whose secret replaces a permission. The record names only a topic that exists,
 // because anybody can choose the names in such a request.
 func (b *Backend) recordRefusedLink(caller *Caller, action, owner, topic, why string) {
-	record := api.AuditCount{Actor: api.Actor{Address: host(caller.RemoteAddr)}, Action: action, Refusal: why}
+	record := api.AuditCount{Address: host(caller.RemoteAddr), Action: action, Refusal: why}
 	if caller.Principal != nil {
 		record.Actor = caller.actor()
 	}

@@ -73,7 +73,7 @@ func (q *endlessQueue) consume(ctx context.Context, name string, reader *Reader,
 	defer r.Free()
 	from := Target{caller: &Caller{Principal: testPrincipal}, name: name}
 	reply, _ := api.Await(ctx, func(done func(*api.Reply, error)) api.Pending {
-		call := &api.Receive{Max: 10, ReceiveOptions: api.ReceiveOptions{AllowNoLock: true}}
+		call := &api.Receive{Max: 10, AllowNoLock: true}
 		return r.Receive(NewBackend(q), from, call, receiverFunc(done))
 	})
 	select {

@@ -314,9 +314,7 @@ func (n *Node) buildObservability() (err error) {
 		n.log.Warn("a part of the history of metrics cannot be read", "error", err)
 	}
 	n.monitoring = monitor.NewService(monitor.ServiceConfig{
-		Config: monitor.Config{
-			Meta: n.meta, Store: store, Interval: o.Monitor.Interval, Clock: n.clock, Logger: n.log, View: n.contact.View,
-		},
+		Meta: n.meta, Store: store, Interval: o.Monitor.Interval, Clock: n.clock, Logger: n.log, View: n.contact.View,
 		Self: o.ID, Cluster: o.Cluster, Network: n.network, Sender: n.sender,
 		DecryptChannel: func(ch *api.AlarmChannel) (string, error) {
 			return n.vault.Decrypt(ch.Secret, vault.OwnerOfChannel(ch.Name))

@@ -120,7 +120,7 @@ func TestAgentReceivesAndSettles(t *testing.T) {
 
 	reply, err := c.router(2).AgentCall(ctx, "me", "plant", id, receive)
 	require.NoError(t, err)
-	require.NoError(t, c.router(1).SetSubscriptionAttributes(ctx, "me", "news", "s", api.SubscriptionSettings{Agent: ptr("office")}))
+	require.NoError(t, c.router(1).SetSubscriptionAttributes(ctx, "me", "news", "s", api.SubscriptionSettings{Agent: new("office")}))
 	_, err = c.router(2).AgentCall(ctx, "me", "plant", id, receive)
 	require.ErrorIs(t, err, api.ErrSubscriptionNotExist, "it is another's now")
 	reply, err = c.router(2).AgentCall(ctx, "me", "plant", id, &api.Delete{Handles: []api.Handle{reply.Messages[0].Handle}})

@@ -50,10 +50,8 @@ func (c *relocator) finish() {
 // upTo runs the relocation up to an api.HandoverStep, or up to the report of an api.RelocationStage.
 func (c *relocator) upTo(steps ...any) *relocator {
 	c.hold = func(step any) error {
-		for _, held := range steps {
-			if step == held {
-				return errHeld
-			}
+		if slices.Contains(steps, step) {
+			return errHeld
 		}
 		return nil
 	}
@@ -220,7 +218,7 @@ func TestSessionsAndTransactionsFollowTheQueue(t *testing.T) {
 	})
 	afterRelocations(t, func(t *testing.T, c *cluster, relocate func()) {
 		r, ctx := c.router(3), t.Context()
-		c.change(t, api.QueueSettings{Transaction: ptr(true)})
+		c.change(t, api.QueueSettings{Transaction: new(true)})
 		before, err := r.Prepare(ctx, "me", "q", bodies("before"), 0, 1)
 		require.NoError(t, err)
 		relocate()
@@ -499,7 +497,7 @@ func TestTopicIsFollowed(t *testing.T) {
 		_, err := r.CreateTopic(ctx, "me", "news", api.TopicSettings{})
 		require.NoError(t, err)
 		subscribe := func(name string) (api.SubscriptionID, error) {
-			return r.Subscribe(ctx, "me", "news", name, api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://" + name), Agent: ptr("office")})
+			return r.Subscribe(ctx, "me", "news", name, api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: new("http://" + name), Agent: new("office")})
 		}
 		publish := func() {
 			_, err := r.Publish(ctx, "me", "news", bodies("x"), api.Publication{})
@@ -541,7 +539,7 @@ func TestSubscriptionThatEndsWhileItsTopicMoves(t *testing.T) {
 			assert.NoError(t, err)
 			carrier.finish()
 		})
-		_, err = c.router(3).Subscribe(ctx, "me", "news", "brief", api.SubscriptionSettings{Protocol: ptr(api.ProtocolQueue), Endpoint: ptr("q")})
+		_, err = c.router(3).Subscribe(ctx, "me", "news", "brief", api.SubscriptionSettings{Protocol: ptr(api.ProtocolQueue), Endpoint: new("q")})
 		require.ErrorIs(t, err, api.ErrSubscriptionNotExist)
 		<-time.After(time.Second)
 		_, err = c.router(3).Publish(ctx, "me", "news", bodies("x"), api.Publication{})

@@ -37,7 +37,8 @@ func handles(messages []api.Message) (list []api.Handle) {
 	return list
 }
 
-func ptr[T any](v T) *T { return &v }
+//go:fix inline
+func ptr[T any](v T) *T { return new(v) }
 
 // withQueue creates a cluster with the opened queue "q", which has the given number of shards.
 func withQueue(t *testing.T, shards int) (*cluster, *api.Queue) {

@@ -14,7 +14,7 @@ import (
 
 // toURL returns the settings of a push subscription with filter tags.
 func toURL(tags ...string) api.SubscriptionSettings {
-	return api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://e"), Tags: &tags}
+	return api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: new("http://e"), Tags: &tags}
 }
 
 // subscriber returns the subscription's metadata as the set was notified of it, and the controller's pending tasks.
@@ -49,7 +49,7 @@ func TestAnyNodeTakesAnyActionOnTopics(t *testing.T) {
 		_, err = r.Subscribe(ctx, "me", "news", "reader", settings)
 		require.ErrorIs(t, err, api.ErrSubscriptionExists)
 
-		require.NoError(t, r.SetSubscriptionAttributes(ctx, "me", "news", "reader", api.SubscriptionSettings{Ordered: ptr(true)}))
+		require.NoError(t, r.SetSubscriptionAttributes(ctx, "me", "news", "reader", api.SubscriptionSettings{Ordered: new(true)}))
 		known, attributes, left = c.subscriber(sub)
 		require.Equal(t, []string{"a"}, known.Tags)
 		require.Equal(t, 1, attributes.MaxInFlight)
@@ -129,7 +129,7 @@ func TestSubscriptionTheSetDidNotHearOf(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, n)
 	c.before = nil
-	require.NoError(t, r.SetSubscriptionAttributes(ctx, "me", "news", "reader", api.SubscriptionSettings{Paused: ptr(true)}))
+	require.NoError(t, r.SetSubscriptionAttributes(ctx, "me", "news", "reader", api.SubscriptionSettings{Paused: new(true)}))
 	known, _, left = c.subscriber(sub)
 	require.Equal(t, []string{"a"}, known.Tags, "a shard that is not open is opened")
 	require.Empty(t, left)
@@ -189,7 +189,7 @@ func TestFailureOfOneSubscription(t *testing.T) {
 	require.ErrorIs(t, r.SetTopicAttributes(ctx, "me", "news", api.TopicSettings{MsgRetentionSeconds: ptr[int64](60)}), failure)
 	_, _, err = r.TopicAttributes(ctx, "me", "news")
 	require.ErrorIs(t, err, failure)
-	require.NoError(t, r.SetTopicAttributes(ctx, "me", "news", api.TopicSettings{Trace: ptr(true)}), "no subscription has to be notified")
+	require.NoError(t, r.SetTopicAttributes(ctx, "me", "news", api.TopicSettings{Trace: new(true)}), "no subscription has to be notified")
 }
 
 func TestListsOfTopicsAndSubscriptions(t *testing.T) {

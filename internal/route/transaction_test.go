@@ -14,7 +14,7 @@ import (
 // withTransactions is withQueue for a transactional queue.
 func withTransactions(t *testing.T, shards int) *cluster {
 	c, _ := withQueue(t, shards)
-	c.change(t, api.QueueSettings{Transaction: ptr(true)})
+	c.change(t, api.QueueSettings{Transaction: new(true)})
 	return c
 }
 

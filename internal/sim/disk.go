@@ -24,11 +24,9 @@ func directory(id api.SetID) string { return datadir.SetDir(dataDir, id) }
 func (n *node) storeOptions(id api.SetID) store.Options {
 	k := &n.w.knobs
 	return store.Options{
-		Options: segment.Options{
-			Cluster: cluster, Set: uint16(id), Replica: uint64(n.id),
-			SegmentSize: k.segmentSize, InitialSegmentSize: k.segmentSize / 4, CacheBytes: k.cacheBytes, ReadCacheBytes: k.cacheBytes,
-			Rand: newStream(n.w.cfg.Seed, fmt.Sprint("salt ", n.id, " ", id, " ", n.incarnation)), Logger: n.logger(),
-		},
+		Cluster: cluster, Set: uint16(id), Replica: uint64(n.id),
+		SegmentSize: k.segmentSize, InitialSegmentSize: k.segmentSize / 4, CacheBytes: k.cacheBytes, ReadCacheBytes: k.cacheBytes,
+		Rand: newStream(n.w.cfg.Seed, fmt.Sprint("salt ", n.id, " ", id, " ", n.incarnation)), Logger: n.logger(),
 		Message: engine.StoredMessage, Voters: set.Voters,
 	}
 }

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -248,33 +249,34 @@ func (w *world) maybeFinish() {
 
 // describeBlockers describes the state that keeps the run from ending, for the text of a violation.
 func (w *world) describeBlockers() string {
-	s := w.unfinished()
+	var s strings.Builder
+	s.WriteString(w.unfinished())
 	for _, n := range w.nodes {
 		if n.site.lost {
 			continue
 		}
 		if !n.up {
-			s += fmt.Sprintf("node %d is down; ", n.id)
+			s.WriteString(fmt.Sprintf("node %d is down; ", n.id))
 			continue
 		}
 		if !n.serves() {
-			s += fmt.Sprintf("node %d belongs to no cluster; ", n.id)
+			s.WriteString(fmt.Sprintf("node %d belongs to no cluster; ", n.id))
 		}
 		for _, p := range n.replicas {
 			st := p.r.Status(n.now())
-			s += fmt.Sprintf("node %d set %d: leader %d leading %t term %d log %d..%d commit %d applied %d fetching %t in repair %t; ",
-				n.id, p.set, st.Leader, st.Leading, st.Term, st.First, st.Last, st.Committed, st.Applied, st.Fetching, st.Repairing)
+			s.WriteString(fmt.Sprintf("node %d set %d: leader %d leading %t term %d log %d..%d commit %d applied %d fetching %t in repair %t; ",
+				n.id, p.set, st.Leader, st.Leading, st.Term, st.First, st.Last, st.Committed, st.Applied, st.Fetching, st.Repairing))
 		}
 	}
 	for _, q := range w.queues {
 		if w.phase == draining && !q.drained {
-			s += "queue " + q.name + " is not drained; "
+			s.WriteString("queue " + q.name + " is not drained; ")
 		}
 		if q.push != nil && !q.idle {
-			s += "subscription " + q.name + " is not delivered; "
+			s.WriteString("subscription " + q.name + " is not delivered; ")
 		}
 	}
-	return s
+	return s.String()
 }
 
 // serveWithMajority heals only a majority of the nodes. The other nodes keep their faults for ever, and their links stay cut. In

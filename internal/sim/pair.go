@@ -206,7 +206,7 @@ func (p *sitePair) addWitness(link int) {
 		return
 	}
 	p.operate(pick(p.rng, p.w.sites), func(ctx context.Context, c *siteTask) error {
-		return failover.AddWitness(ctx, c, failover.WitnessChange{Addr: "witness", WitnessState: api.WitnessState{ID: uint64(link)}}, false)
+		return failover.AddWitness(ctx, c, failover.WitnessChange{Addr: "witness", ID: uint64(link)}, false)
 	})
 	p.w.after(time.Second, func() { p.addWitness(link) })
 }

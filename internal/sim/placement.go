@@ -13,7 +13,6 @@ import (
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/segment"
-	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
 
 // A cluster of more than three nodes is laid out like a real one. Each set has replicas on three or five nodes, the nodes are in zones, and
@@ -280,7 +279,7 @@ func (n *node) createNewSetReplica(m *meta.PendingSet) {
 		for _, s := range m.Members {
 			conf.Voters = append(conf.Voters, uint64(s.Node))
 		}
-		boot := store.Snapshot{Snapshot: snapshotfile.Snapshot{Index: 1, Term: 1, ConfState: encode(conf)}}
+		boot := store.Snapshot{Index: 1, Term: 1, ConfState: encode(conf)}
 		if !n.add(m.Set, false, func() (*store.Store, error) { return store.Create(n.fs, directory(m.Set), n.storeOptions(m.Set), boot) }) {
 			return
 		}

@@ -89,7 +89,7 @@ func (t *topic) push(s stream, sub *api.Subscription, add func(name string) *que
 	}
 	q.attrs = sub.ShardAttributes(q.push.topic)
 	t.subscriptions = append(t.subscriptions, &subscription{
-		Subscription: check.Subscription{Name: sub.Name, Queue: q.name, Tags: sub.Tags}, id: sub.ID, to: q,
+		Name: sub.Name, Queue: q.name, Tags: sub.Tags, id: sub.ID, to: q,
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -124,12 +125,12 @@ func (s *Summary) Rows() [][]string {
 
 // counts formats the counters in the order of their names.
 func counts(m map[string]int) string {
-	s := ""
+	var s strings.Builder
 	for i, name := range slices.Sorted(maps.Keys(m)) {
 		if i > 0 {
-			s += ", "
+			s.WriteString(", ")
 		}
-		s += fmt.Sprintf("%s %d", name, m[name])
+		s.WriteString(fmt.Sprintf("%s %d", name, m[name]))
 	}
-	return s
+	return s.String()
 }

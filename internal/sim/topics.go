@@ -236,7 +236,7 @@ func (t *topic) changeSubscriptions(rng stream) {
 	case rng.chance(30):
 		m.resubscribe(t, last.id)
 	case t.transient == nil:
-		t.transient = &subscription{Subscription: check.Subscription{Tags: []string{"white"}}, id: m.subscribe(t), to: t.asQueue}
+		t.transient = &subscription{Tags: []string{"white"}, id: m.subscribe(t), to: t.asQueue}
 	default:
 		m.unsubscribe(t, t.transient.id)
 		t.transient = nil

@@ -64,7 +64,7 @@ func (l *keyLedger) newBlocks(at *site) []meta.Command {
 		return nil
 	}
 	subject := subjectPrefix + api.StoredKeyID(l.temporary[len(l.temporary)-1].ID)
-	return []meta.Command{&meta.BlockSubject{SubjectBlock: api.SubjectBlock{Subject: subject}}}
+	return []meta.Command{&meta.BlockSubject{Subject: subject}}
 }
 
 // issue gets a temporary key under a rule that a site has just added.

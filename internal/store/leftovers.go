@@ -3,6 +3,7 @@ package store
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -72,10 +73,8 @@ func (s *Store) belongsToLog(name string) bool {
 
 // isLeftover reports whether a file that the store does not need is the remains of interrupted work.
 func (s *Store) isLeftover(name string) bool {
-	for _, dead := range s.man.dead {
-		if name == dead {
-			return true
-		}
+	if slices.Contains(s.man.dead, name) {
+		return true
 	}
 	if name == creatingName || strings.HasSuffix(name, lostSuffix) || strings.HasSuffix(name, vfs.TempSuffix) {
 		return true

@@ -170,8 +170,9 @@ func (r *fieldReader) count() int { return r.Count32(2) }
 func (r *fieldReader) name() string { return string(r.Take(int(r.Uint16()))) }
 
 func (r *fieldReader) snapshot() snapshot {
-	i := snapshot{Info: snapshotfile.Info{
-		Number: r.Uint64(), Index: r.Uint64(), Term: r.Uint64(), Time: int64(r.Uint64()), Size: int64(r.Uint64()), Sum: r.Uint32()}}
+	i := snapshot{
+		Number: r.Uint64(), Index: r.Uint64(), Term: r.Uint64(), Time: int64(r.Uint64()), Size: int64(r.Uint64()), Sum: r.Uint32(),
+	}
 	i.refs = r.refs()
 	return i
 }

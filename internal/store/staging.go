@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/base/codec"
@@ -76,10 +77,8 @@ func (st *Staging) RefSize(f msgindex.File) (int64, error) {
 func (st *Staging) hasLocally(f msgindex.File) (bool, error) {
 	m := st.s.manifest()
 	for _, i := range m.snapshots {
-		for _, have := range i.refs {
-			if have == f {
-				return true, nil
-			}
+		if slices.Contains(i.refs, f) {
+			return true, nil
 		}
 	}
 	return false, nil
@@ -387,8 +386,8 @@ func (s *Store) replacedSegments(first uint64, joined []segment.Info) ([]string,
 func (s *Store) Pin(index uint64) (info Pinned, release func(), ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := len(s.man.snapshots) - 1; i >= 0; i-- {
-		img := s.man.snapshots[i]
+	for _, img := range slices.Backward(s.man.snapshots) {
+
 		if img.Index != index {
 			continue
 		}

@@ -17,7 +17,6 @@ import (
 	"github.com/opencmq/cmq/internal/store/archive"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
-	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
 
 func newTestDisk(seed uint64) *vfs.Disk { return vfs.NewDisk(rand.New(rand.NewPCG(seed, 2))) }
@@ -29,7 +28,7 @@ const bodySize = 64
 
 func testOptions() Options {
 	return Options{
-		Options: segment.Options{Cluster: 9, Set: 4, Replica: 1, SegmentSize: 16 << 10, CacheBytes: 1, ReadCacheBytes: 1, Rand: rand.NewChaCha8([32]byte{1})},
+		Cluster: 9, Set: 4, Replica: 1, SegmentSize: 16 << 10, CacheBytes: 1, ReadCacheBytes: 1, Rand: rand.NewChaCha8([32]byte{1}),
 		Message: readTestMessage, OpenFiles: 3,
 	}
 }
@@ -72,7 +71,7 @@ func testEntries(term, lo, hi uint64) []segment.Entry {
 }
 
 func testSnapshot(index uint64) Snapshot {
-	return Snapshot{Snapshot: snapshotfile.Snapshot{Index: index, Term: 1, ConfState: []byte("conf"), Time: int64(1000 + index), Parts: [][]byte{[]byte("machine "), []byte(fmt.Sprint("after ", index))}}}
+	return Snapshot{Index: index, Term: 1, ConfState: []byte("conf"), Time: int64(1000 + index), Parts: [][]byte{[]byte("machine "), []byte(fmt.Sprint("after ", index))}}
 }
 
 // alive is a Live over a set of messages.

@@ -62,7 +62,7 @@ func TestConsumersThroughKills(t *testing.T) {
 	r := newConsumerRig(t, "/usr")
 	r.run("cmq queue create work --fifo --visibility-timeout 3s --dedup-window 5m")
 	set := cluster.SetOf(t, r.fill("work", messages, func(i int) client.Content {
-		return client.Content{Body: strconv.Itoa(i), MessageKeys: client.MessageKeys{GroupID: strconv.Itoa(i % groups), DedupID: strconv.Itoa(i)}}
+		return client.Content{Body: strconv.Itoa(i), GroupID: strconv.Itoa(i % groups), DedupID: strconv.Itoa(i)}
 	}))
 	handled, err := os.OpenFile(filepath.Join(r.dir, "handled"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	require.NoError(t, err)

@@ -130,8 +130,8 @@ func TestAccountsUsersAndPolicies(t *testing.T) {
 			{"(until refused)", exit.Failure, "the account's quota is 1 requests a second"},
 			{"account disable shop", exit.OK, "disabled"},
 		} {
-			if strings.HasPrefix(step.line, "(anna) ") {
-				code, out := ask(strings.TrimPrefix(step.line, "(anna) "))
+			if after, ok := strings.CutPrefix(step.line, "(anna) "); ok {
+				code, out := ask(after)
 				require.Equal(t, step.code, code, "%s\n%s", step.line, out)
 				require.Contains(t, out, step.want, step.line)
 				continue

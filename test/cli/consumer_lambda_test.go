@@ -220,7 +220,7 @@ func TestLambdaErrorAppearsInTheTrace(t *testing.T) {
 func TestLambdaKeepsGroupsInOrder(t *testing.T) {
 	t.Parallel()
 	s := newConsumerScene(t, "--fifo")
-	for _, body := range strings.Fields("a1 a2 a3 a4 b1") {
+	for body := range strings.FieldsSeq("a1 a2 a3 a4 b1") {
 		_, err := s.q.SendWith(t.Context(), body, client.SendOptions{GroupID: body[:1]})
 		require.NoError(t, err)
 	}
@@ -309,7 +309,7 @@ func TestLambdaFinishesItsCallWhenStopped(t *testing.T) {
 func TestFailingLambdaGetsPastBadGroups(t *testing.T) {
 	t.Parallel()
 	s := newConsumerScene(t, "--fifo")
-	for _, body := range strings.Fields("a1 a2 b1 b2 c1 c2 d1 d2 e1 e2 f1 f2 f3 g1 g2") {
+	for body := range strings.FieldsSeq("a1 a2 b1 b2 c1 c2 d1 d2 e1 e2 f1 f2 f3 g1 g2") {
 		_, err := s.q.SendWith(t.Context(), body, client.SendOptions{GroupID: body[:1]})
 		require.NoError(t, err)
 	}

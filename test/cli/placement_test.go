@@ -264,7 +264,7 @@ func TestRelocationWaitOutcomes(t *testing.T) {
 	type step func(http.ResponseWriter)
 	at := func(stage string, change ...func(*adminapi.Relocation)) *adminapi.Relocation {
 		r := &adminapi.Relocation{
-			Subject: adminapi.Subject{Account: "7", Name: "q"}, Verb: "move", Method: "copying", Stage: stage, Why: "set 2 has no room",
+			Account: "7", Name: "q", Verb: "move", Method: "copying", Stage: stage, Why: "set 2 has no room",
 			From: []adminapi.Shard{{Set: 1}}, To: []adminapi.Shard{{Set: 2}}, Began: time.Unix(10, 0),
 		}
 		if stage == "finished" || stage == "given up" {

@@ -26,10 +26,14 @@ import (
 func runReconcile(t *testing.T, stdin, line string) (code int, out string, asked []api.Reconcile) {
 	sent := time.UnixMilli(1_800_000_000_118)
 	lines := []api.ReportEntryWithMessage{
-		{ReportEntry: api.ReportEntry{Kind: api.OnlyAtOldSite, Account: "1", Queue: "-pay", ID: 4503599627378688, Sent: sent, Confirmed: true, Bytes: 2,
-			NewSite: api.NewSiteNeverReceived}, AccountName: "shop", Body: []byte("h\xff")},
-		{ReportEntry: api.ReportEntry{Kind: api.DoneAtOldSite, Account: "1", Topic: "news", Subscription: "mail", Confirmed: true, Count: 7,
-			NewSite: api.NewSiteNeverReceived}},
+		{
+			Kind: api.OnlyAtOldSite, Account: "1", Queue: "-pay", ID: 4503599627378688, Sent: sent, Confirmed: true, Bytes: 2,
+			NewSite: api.NewSiteNeverReceived, AccountName: "shop", Body: []byte("h\xff"),
+		},
+		{
+			Kind: api.DoneAtOldSite, Account: "1", Topic: "news", Subscription: "mail", Confirmed: true, Count: 7,
+			NewSite: api.NewSiteNeverReceived,
+		},
 	}
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var ask adminapi.Reconcile

@@ -77,7 +77,7 @@ func manageCMQ(t *testing.T, c *cmq.Client) {
 	text, number := common.StringPtr, common.Uint64Ptr
 	for _, name := range []string{"dead", "orders"} {
 		r := cmq.NewCreateQueueRequest()
-		r.QueueName, r.RewindSeconds, r.Trace = text(name), number(60), common.BoolPtr(false)
+		r.QueueName, r.RewindSeconds, r.Trace = text(name), number(60), new(false)
 		if name == "orders" {
 			r.DeadLetterQueueName, r.Policy, r.MaxReceiveCount = text("dead"), number(0), number(7)
 		}

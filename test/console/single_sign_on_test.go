@@ -5,6 +5,7 @@ package console_test
 import (
 	"html"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -185,9 +186,7 @@ func TestSingleSignOn(t *testing.T) {
 	} {
 		run(name, func(t *testing.T) {
 			claims := member("readers")
-			for name, value := range c.change {
-				claims[name] = value
-			}
+			maps.Copy(claims, c.change)
 			p.SignInAs(claims)
 			page := s.pageWithStatus(c.status, "sso/corp"+c.query)
 			require.Contains(t, page, c.wants)

@@ -20,7 +20,7 @@ import (
 // TestClientCommandsSurviveMishaps is TestCommandsSurviveMishaps for the commands that change queues, topics, subscriptions and jobs.
 func TestClientCommandsSurviveMishaps(t *testing.T) {
 	forEachMishap(t, func(t *testing.T, m mishap) {
-		s := &commandScene{mishapScene: mishapScene{t: t, c: start(t, cluster.Options{}), mishap: m, asClient: true}}
+		s := &commandScene{t: t, c: start(t, cluster.Options{}), mishap: m, asClient: true}
 		s.run(slices.Concat(s.definitionChanges(), s.messageChanges())...)
 
 		s.fill("slow", 600)

@@ -390,7 +390,7 @@ var cancelLarge = []string{"cluster", "moves", "cancel", "large"}
 // beginMove starts to copy the large queue to another set, and returns its current set.
 func (c *commandCluster) beginMove() (from api.SetID) {
 	from = c.setOf("large")
-	change := adminapi.PlacementChange{Subject: adminapi.Subject{Name: "large"}, Do: "move", To: []api.SetID{from%3 + 1}, Method: api.Copying.String()}
+	change := adminapi.PlacementChange{Name: "large", Do: "move", To: []api.SetID{from%3 + 1}, Method: api.Copying.String()}
 	c.until(func() error { return postJSON(c.Nodes[2], adminapi.GetPlacement.Path, change, new(adminapi.Layout)) })
 	return from
 }

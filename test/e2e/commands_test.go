@@ -27,7 +27,7 @@ import (
 func TestCommandsSurviveMishaps(t *testing.T) {
 	forEachMishap(t, func(t *testing.T, m mishap) {
 		c := start(t, cluster.Options{Config: "monitor: {interval: 1s}\ncluster.spread: off"})
-		s := &commandScene{mishapScene: mishapScene{t: t, c: c, mishap: m}, ledgers: map[string]*cluster.Ledger{}}
+		s := &commandScene{t: t, c: c, mishap: m, ledgers: map[string]*cluster.Ledger{}}
 		load := c.Load(t.Context(), "busy", s.queueWithMessages("busy"), cluster.LoadOptions{Senders: 1, Receivers: 1, Every: 200 * time.Millisecond, Size: 64})
 		defer load.Stop()
 

@@ -21,8 +21,7 @@ import (
 func runDoctor(t *testing.T, n *cluster.Node) (code int, found []string) {
 	t.Helper()
 	out, err := exec.Command(binary, "doctor", "--admin", n.Admin, "-o", "json").Output()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		code = exit.ExitCode()
 	} else {
 		require.NoError(t, err)

@@ -91,7 +91,7 @@ func (r *release) addExamplesOfNextLevel() error {
 		return err
 	}
 	args := []string{"-run", "Bytes"}
-	for _, file := range strings.Fields(files) {
+	for file := range strings.FieldsSeq(files) {
 		args = append(args, "./"+filepath.Dir(file))
 	}
 	printed, _ := r.goTest(args...) // the second run reports every failure that remains

@@ -51,8 +51,8 @@ func fill(v reflect.Value, outer []reflect.Type) {
 	case kind == reflect.Struct && v.NumField() == 1 && !v.Field(0).CanSet() && v.CanSet() && json.Unmarshal([]byte(`"AQ=="`), v.Addr().Interface()) == nil:
 		// opaque bytes, such as api.PackedAttributes, get the same value as a []byte
 	case kind == reflect.Struct:
-		for i := range v.NumField() {
-			fill(v.Field(i), outer)
+		for _, field := range v.Fields() {
+			fill(field, outer)
 		}
 	case !v.CanSet(): // an unexported field
 	case kind == reflect.Bool:

@@ -376,6 +376,6 @@ func (f *features) clusterQueries(began time.Time) {
 			{Scope: api.ScopeQueue, Name: "tagged-first"}, {Scope: api.ScopeQueue, Name: "split-first"},
 			{Scope: api.ScopeCluster}, {Scope: api.ScopeNode, Name: "2"},
 		},
-		HistoryQuery: api.HistoryQuery{From: began.Truncate(10 * time.Second).UTC(), To: end.UTC()},
+		From: began.Truncate(10 * time.Second).UTC(), To: end.UTC(),
 	})}, "3,3]")
 }

@@ -173,7 +173,7 @@ func (f *features) administrators() {
 	f.add(query{Path: adminapi.ListAuditRecords.Path + "?account=" + f.name("former"), Grows: true}, "DeleteAccount")
 	send := query{Key: partner, Action: "SendMessage", Params: params("queueName", "shared", "msgBody", "from the partner"), Ignore: []string{"msgId"}}
 	f.add(send, `"module"`)
-	accept := adminapi.ShareChange{Do: "accept", Share: adminapi.Share{Queue: "news", Owner: teamNumber, As: "shared"}}
+	accept := adminapi.ShareChange{Do: "accept", Queue: "news", Owner: teamNumber, As: "shared"}
 	f.use(query{Key: partner, Path: adminapi.ChangeShare.Path, Body: toJSON(accept)}, "producer")
 	f.use(send, `"code":0`)
 	grant := adminapi.UserChange{Do: "grant", User: "anna", Grant: adminapi.Grant{Policy: "viewer"}}

@@ -77,7 +77,7 @@ func readEach(
 		require.Len(t, snapshots, 2, dir)
 		require.NoError(t, shadow.Remove(slices.Max(snapshots)))
 	}
-	opt := store.Options{Options: segment.Options{Cluster: owner.Cluster, Set: owner.Set, Replica: owner.Replica}}
+	opt := store.Options{Cluster: owner.Cluster, Set: owner.Set, Replica: owner.Replica}
 	if set != api.ControllerSet {
 		opt.Message, opt.Usable = engine.StoredMessage, engine.UsableEntry
 	}

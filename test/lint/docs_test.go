@@ -165,7 +165,7 @@ func TestLinesAndParagraphsAreShort(t *testing.T) {
 			}
 		}
 		for _, section := range headings.Split(fence.ReplaceAllString(text, ""), -1) {
-			for _, paragraph := range strings.Split(item.ReplaceAllString(section, "\n\n"), "\n\n") {
+			for paragraph := range strings.SplitSeq(item.ReplaceAllString(section, "\n\n"), "\n\n") {
 				paragraph = strings.TrimSpace(paragraph)
 				if strings.HasPrefix(paragraph, "|") {
 					continue

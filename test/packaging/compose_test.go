@@ -61,7 +61,7 @@ func TestImageCopiesAllSourcesOfTheProgram(t *testing.T) {
 	out, err := exec.Command("go", "list", "-deps", module+"cmd/cmq").Output()
 	require.NoError(t, err)
 	copied := words(t, "Containerfile", "COPY ")
-	for _, name := range strings.Fields(string(out)) {
+	for name := range strings.FieldsSeq(string(out)) {
 		if path, own := strings.CutPrefix(name, module); own {
 			folder, _, _ := strings.Cut(path, "/")
 			require.True(t, slices.Contains(copied, folder), "the Containerfile does not copy %s", path)

@@ -62,7 +62,7 @@ func TestOtherAccountsSubscribeTheirQueuesToASharedTopic(t *testing.T) {
 		}
 		b.fails(absent, "GetSubscriptionAttributes", "SubscriptionArn", ofB)
 
-		callAdmin(owner.server, adminapi.ChangeShare, &adminapi.ShareChange{Do: "unshare", Share: adminapi.Share{Owner: "1", Topic: "t", With: "a"}})
+		callAdmin(owner.server, adminapi.ChangeShare, &adminapi.ShareChange{Do: "unshare", Owner: "1", Topic: "t", With: "a"})
 		require.Equal(t, "1", owner.topic(topicT)["SubscriptionsConfirmed"])
 		owner.ok("Publish", "TopicArn", topicT, "Message", "2")
 		owner.receive("q", 1)

@@ -101,7 +101,7 @@ func TestSQSSendAndReceiveAgreeOnSequenceNumbersOfSeveralShards(t *testing.T) {
 		r.cmq().ok("CreateQueue", "queueName="+fifo, "fifo=1", "shards=3",
 			"dedupWindowSeconds=300", "dedupByContent=1", "dedupPerGroup=1")
 		sent, received := map[string]string{}, map[string]string{}
-		for _, group := range strings.Fields("a b c d e f a b") { // the last two are duplicates
+		for group := range strings.FieldsSeq("a b c d e f a b") { // the last two are duplicates
 			result := r.sendTo(fifo, group, "body")
 			sent[result.SequenceNumber] = result.MessageID
 		}
@@ -119,7 +119,7 @@ func TestSQSSequenceNumbersRiseWithinAGroup(t *testing.T) {
 	withFIFO(t, func(t *testing.T, r *sqsRig) {
 		var sent, received []string
 		for _, round := range []string{"1 2 3 4 5 6 7", "8 9 10 11"} { // the group is empty between the rounds
-			for _, body := range strings.Fields(round) {
+			for body := range strings.FieldsSeq(round) {
 				sent = append(sent, r.sendTo(fifo, "g", body).SequenceNumber)
 			}
 			for _, m := range r.take(10) {

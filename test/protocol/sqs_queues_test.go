@@ -42,21 +42,21 @@ func TestSQSInvalidQueueIsNotCreated(t *testing.T) {
 			return fmt.Sprintf(`"QueueName":"a","Attributes":{%q:%q}`, name, value)
 		}
 		for members, want := range map[string]string{
-			`"QueueName":""`:                                                                          "InvalidParameterValue",
-			`"QueueName":"a.b"`:                                                                       "InvalidParameterValue",
-			`"QueueName":"a.fifo"`:                                                                    "InvalidParameterValue",
-			`"QueueName":"` + strings.Repeat("a", 81) + `"`:                                           "InvalidParameterValue",
-			attribute("FifoQueue", "true"):                                                            "InvalidParameterValue",
-			attribute("FifoQueue", "false"):                                                           "InvalidAttributeName",
-			attribute("QueueArn", "x"):                                                                "InvalidAttributeName",
-			attribute("VisibilityTimeout", "43201"):                                                   "InvalidAttributeValue",
-			attribute("MaximumMessageSize", "1023"):                                                   "InvalidAttributeValue",
-			attribute("MessageRetentionPeriod", "1e3"):                                                "InvalidAttributeValue",
-			attribute("ReceiveMessageWaitTimeSeconds", "21"):                                          "InvalidAttributeValue",
-			attribute("DelaySeconds", "901"):                                                          "InvalidAttributeValue",
-			attribute("RedrivePolicy", "{"):                                                           "InvalidParameterValue",
-			attribute("RedrivePolicy", `{"deadLetterTargetArn":"q"}`):                                 "InvalidParameterValue",
-			attribute("RedrivePolicy", `{"deadLetterTargetArn":"`+arnOf+`none"}`):                     "InvalidParameterValue",
+			`"QueueName":""`:                                                      "InvalidParameterValue",
+			`"QueueName":"a.b"`:                                                   "InvalidParameterValue",
+			`"QueueName":"a.fifo"`:                                                "InvalidParameterValue",
+			`"QueueName":"` + strings.Repeat("a", 81) + `"`:                       "InvalidParameterValue",
+			attribute("FifoQueue", "true"):                                        "InvalidParameterValue",
+			attribute("FifoQueue", "false"):                                       "InvalidAttributeName",
+			attribute("QueueArn", "x"):                                            "InvalidAttributeName",
+			attribute("VisibilityTimeout", "43201"):                               "InvalidAttributeValue",
+			attribute("MaximumMessageSize", "1023"):                               "InvalidAttributeValue",
+			attribute("MessageRetentionPeriod", "1e3"):                            "InvalidAttributeValue",
+			attribute("ReceiveMessageWaitTimeSeconds", "21"):                      "InvalidAttributeValue",
+			attribute("DelaySeconds", "901"):                                      "InvalidAttributeValue",
+			attribute("RedrivePolicy", "{"):                                       "InvalidParameterValue",
+			attribute("RedrivePolicy", `{"deadLetterTargetArn":"q"}`):             "InvalidParameterValue",
+			attribute("RedrivePolicy", `{"deadLetterTargetArn":"`+arnOf+`none"}`): "InvalidParameterValue",
 			attribute("RedrivePolicy", `{"deadLetterTargetArn":"arn:aws:sqs:r:000000000002:q"}`):      "InvalidParameterValue",
 			attribute("RedrivePolicy", `{"deadLetterTargetArn":"`+arnOf+`q","maxReceiveCount":1001}`): "InvalidParameterValue",
 
@@ -141,7 +141,7 @@ func TestSQSLongNames(t *testing.T) {
 
 func TestSQSDeadLetterQueuesHaveFewerRestrictions(t *testing.T) {
 	withSQS(t, func(t *testing.T, r *sqsRig) {
-		for _, name := range strings.Fields("a b c d e f g") {
+		for name := range strings.FieldsSeq("a b c d e f g") {
 			r.ok("CreateQueue", `{"QueueName":%q,"Attributes":{"RedrivePolicy":%q}}`, name, redriveTo("q", 1))
 		}
 		r.ok("CreateQueue", `{"QueueName":"last"}`)

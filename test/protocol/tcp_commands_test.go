@@ -60,7 +60,7 @@ func TestTCPCommands(t *testing.T) {
 			m := ask(9, pb.CmdConfirm)
 			m.TransactionConfirm = &pb.TransactionConfirm{QueueName: &queue}
 			for _, id := range items {
-				m.TransactionConfirm.Item = append(m.TransactionConfirm.Item, &pb.TransactionConfirmItem{MsgId: proto.Uint64(uint64(id)), State: proto.Int32(1)})
+				m.TransactionConfirm.Item = append(m.TransactionConfirm.Item, &pb.TransactionConfirmItem{MsgId: new(uint64(id)), State: proto.Int32(1)})
 			}
 			return m
 		}
@@ -71,7 +71,7 @@ func TestTCPCommands(t *testing.T) {
 		}
 		giveUp := func(queue string, handles ...uint64) *pb.CMQProto {
 			m := ask(7, pb.CmdDeadLetter)
-			m.DeadLetter = &pb.DeadLetter{QueueName: &queue, ReceiptHandleList: handles, Error: proto.String("no sku")}
+			m.DeadLetter = &pb.DeadLetter{QueueName: &queue, ReceiptHandleList: handles, Error: new("no sku")}
 			return m
 		}
 		open := func(queue string, id uint64) *pb.CMQProto {
@@ -112,7 +112,7 @@ func TestTCPCommands(t *testing.T) {
 			{"batch send, none", batchSendTo(2, "jq", 0), result(api.ErrParameterBatch("msgBody"))},
 			{"batch send, 17", batchSendTo(2, "jq", 0, full...), result(api.ErrParameterBatch("msgBody"))},
 			{"batch send, 17 prepared", with(batchSendTo(2, "jq", 0, full...), func(m *pb.CMQProto) {
-				m.Wide = proto.Bool(true)
+				m.Wide = new(true)
 				m.TcpBatchSendMsg.IsTransaction = proto.Int32(1)
 			}), result(api.ErrParameterBatch("msgBody"))},
 			{"batch send, one empty", batchSendTo(2, "jq", 0, "a", ""), result(api.ErrBodyEmpty)},
@@ -176,7 +176,7 @@ func TestTCPCommands(t *testing.T) {
 			{"change visibility, no time", with(setVisibility("jq", 5, 5), func(m *pb.CMQProto) { m.ChangeVisibility.VisibleTimeout = nil }), result(api.ErrParameterMissing("visible_timeout"))},
 			{"change visibility, unknown queue", setVisibility("none", 5, 5), result(api.ErrQueueNotExist)},
 			{"change visibility, wrong name", setVisibility("j q", 5, 5), result(api.ErrQueueName)},
-			{"change visibility, uncounted but later", with(setVisibility("jq", 5, 5), func(m *pb.CMQProto) { m.ChangeVisibility.Uncounted = proto.Bool(true) }), result(api.ErrParameterRange("visible_timeout"))},
+			{"change visibility, uncounted but later", with(setVisibility("jq", 5, 5), func(m *pb.CMQProto) { m.ChangeVisibility.Uncounted = new(true) }), result(api.ErrParameterRange("visible_timeout"))},
 			{"change visibility, nothing", ask(7, pb.CmdChangeVisibility), result(api.ErrParameterMissing("change_visibility"))},
 			{"dead letter, none valid", giveUp("jq", 1), result(api.ErrDeadLetterNowBatch) + ` del_result:{receipt_handle:#5 err_code:10260 err_msg:"receipt handle is invalid"}`},
 			{"dead letter, no handle", giveUp("jq"), result(api.ErrParameterBatch("receipt_handle_list"))},
@@ -291,11 +291,11 @@ func TestTCPPublish(t *testing.T) {
 			{"publish, nobody there", publishTo(9, "alone", "x"), result(api.ErrNoSubscription)},
 			{"publish, no match", one(func(m *pb.PublishMsg) { m.MsgTags = []string{"green"} }), result(api.ErrNoMatch)},
 			{"publish, no key", publishTo(9, "keys", "x"), result(api.ErrRoutingKey)},
-			{"publish, empty key", one(func(m *pb.PublishMsg) { m.TopicName, m.RoutingKey = proto.String("keys"), proto.String("") }), result(api.ErrRoutingKey)},
+			{"publish, empty key", one(func(m *pb.PublishMsg) { m.TopicName, m.RoutingKey = new("keys"), new("") }), result(api.ErrRoutingKey)},
 			{"publish, 6 tags", one(func(m *pb.PublishMsg) { m.MsgTags = full[:6] }), result(api.ErrMsgTags)},
 			{"publish, long tag", one(func(m *pb.PublishMsg) { m.MsgTags = []string{strings.Repeat("x", 17)} }), result(api.ErrParameterRange("msgTag"))},
-			{"publish, long key", one(func(m *pb.PublishMsg) { m.RoutingKey = proto.String(strings.Repeat("x", 65)) }), result(api.ErrParameterRange("routingKey"))},
-			{"publish, 16 dots", one(func(m *pb.PublishMsg) { m.RoutingKey = proto.String(strings.Repeat(".", 16)) }), result(api.ErrDots)},
+			{"publish, long key", one(func(m *pb.PublishMsg) { m.RoutingKey = new(strings.Repeat("x", 65)) }), result(api.ErrParameterRange("routingKey"))},
+			{"publish, 16 dots", one(func(m *pb.PublishMsg) { m.RoutingKey = new(strings.Repeat(".", 16)) }), result(api.ErrDots)},
 			{"publish, nothing", ask(9, pb.CmdPublish), result(api.ErrParameterMissing("tcp_publish_msg"))},
 			{"publish, no topic", one(func(m *pb.PublishMsg) { m.TopicName = nil }), result(api.ErrParameterMissing("topic_name"))},
 			{"batch publish", publishTo(9, "keys", "x", "y"), tcpOK + " msgids:#3 msgids:#4"},

@@ -7,6 +7,7 @@ import (
 	"go/token"
 	"go/types"
 	"slices"
+	"strings"
 )
 
 // This file follows calls and values through the loaded packages. It tells the calls of a function apart by their arguments, but takes every branch,
@@ -157,7 +158,8 @@ func (s *source) function(f value) (*ast.FuncType, *ast.BlockStmt) {
 func (s *source) bind(f value, args []ast.Expr, in *scope) *scope {
 	signature, body := s.function(f)
 	call := &scope{outer: f.scope, bound: map[types.Object][]value{}}
-	key := fmt.Sprintf("%p %p", body, f.scope)
+	var key strings.Builder
+	key.WriteString(fmt.Sprintf("%p %p", body, f.scope))
 	for _, field := range signature.Params.List {
 		for i := range max(len(field.Names), 1) {
 			count := min(1, len(args))
@@ -173,15 +175,15 @@ func (s *source) bind(f value, args []ast.Expr, in *scope) *scope {
 			for _, arg := range given {
 				for _, v := range s.resolve(arg, in) {
 					call.bound[parameter] = append(call.bound[parameter], v)
-					key += fmt.Sprintf(" %d=%q,%p,%p", parameter.Pos(), v.text, v.expr, v.scope)
+					key.WriteString(fmt.Sprintf(" %d=%q,%p,%p", parameter.Pos(), v.text, v.expr, v.scope))
 				}
 			}
 		}
 	}
-	if s.scopes[key] == nil {
-		s.scopes[key] = call
+	if s.scopes[key.String()] == nil {
+		s.scopes[key.String()] = call
 	}
-	return s.scopes[key]
+	return s.scopes[key.String()]
 }
 
 // returned returns the possible values of one result of f.

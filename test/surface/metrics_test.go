@@ -54,7 +54,7 @@ func monitored(t *testing.T, text string) {
 				has += labels[name]
 			}
 			for _, l := range picked.FindAllStringSubmatch(line, -1) {
-				for _, label := range strings.Split(l[1]+l[2], ", ") {
+				for label := range strings.SplitSeq(l[1]+l[2], ", ") {
 					require.Regexp(t, `\b`+label+`\b`, has, "%s: %s", file, line)
 				}
 			}

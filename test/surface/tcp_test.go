@@ -92,7 +92,7 @@ func dialTCPAt(t *testing.T, front tcpFrontend, id string) *frames {
 	require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
 	c := &frames{t, conn}
 	c.send(&tcppb.CMQProto{Cmd: proto.Int32(1020), Seqno: proto.Int64(1), TcpAuth: &tcppb.Auth{
-		SecretId: &id, ClientId: proto.String("c"), SignatureMethod: proto.String("sha256"), Signature: proto.String(auth.SignConnect("c", id, "k", true)),
+		SecretId: &id, ClientId: new("c"), SignatureMethod: new("sha256"), Signature: new(auth.SignConnect("c", id, "k", true)),
 	}})
 	require.Zero(t, c.next().GetResult())
 	return c

@@ -423,8 +423,7 @@ func TestServerThatDoesNotRead(t *testing.T) {
 		for range 20 {
 			callers.Go(func() {
 				_, err := w.do(t.Context(), send(body), time.Second)
-				var failed *Error
-				if !errors.As(err, &failed) {
+				if failed, ok := errors.AsType[*Error](err); !ok {
 					t.Errorf("%v", err)
 				} else if !failed.Sent {
 					notSent.Add(1)

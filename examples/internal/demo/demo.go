@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,8 +69,8 @@ func run(ctx context.Context, cleanUpTime time.Duration, scenario func(ctx conte
 func (d *Demo) cleanUp(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for i := len(d.cleanup) - 1; i >= 0; i-- {
-		if err := d.cleanup[i](ctx); err != nil {
+	for _, v := range slices.Backward(d.cleanup) {
+		if err := v(ctx); err != nil {
 			fmt.Fprintln(os.Stderr, "not removed:", err)
 		}
 	}

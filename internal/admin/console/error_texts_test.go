@@ -106,6 +106,6 @@ func TestErrorsAreTranslatedWithoutParsing(t *testing.T) {
 }
 
 func TestErrorOfOlderNodeIsTranslated(t *testing.T) {
-	old := &api.Error{Phrase: api.Phrase{Text: "it cannot be relocated: it has no shard 3"}}
+	old := &api.Error{Text: "it cannot be relocated: it has no shard 3"}
 	assert.Equal(t, "无法迁移：它没有分片 3", (&pageRequest{catalog: languages()[1]}).errorText(old))
 }

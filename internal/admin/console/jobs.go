@@ -172,7 +172,7 @@ func (v *pageRequest) startJob(q *queueHead) error {
 		commands = append(commands, command+selectionFlags(filter))
 	}
 	command = strings.Join(commands, "\n")
-	what := v.t("job." + job{api.QueueJob{JobStatus: api.JobStatus{Spec: *order}}}.Kind())
+	what := v.t("job." + job{api.QueueJob{Spec: *order}}.Kind())
 	c := &confirmation{Title: what + ": " + q.Name, Button: what, Command: command, Harmless: !order.Delete, Why: v.Denied("StartJob", q.Name)}
 	if order.Filter.ID != 0 {
 		c.Title = v.t("title.message", cmp.Or(v.formValue("id"), order.Filter.ID.String())) + " · " + c.Title

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
@@ -26,11 +27,12 @@ func (v *pageRequest) publishPage(t *topicHead) error {
 }
 
 func (v *pageRequest) showPublish(t *topicHead, data *publishPage) error {
-	command := "cmq topic publish " + t.Name + " 'Hello, world'" + formatFlags("key", v.formValue("key")) + v.keyFlags()
+	var command strings.Builder
+	command.WriteString("cmq topic publish " + t.Name + " 'Hello, world'" + formatFlags("key", v.formValue("key")) + v.keyFlags())
 	for _, tag := range splitCommaStrings(v.formValue("tags")) {
-		command += formatFlags("tag", tag)
+		command.WriteString(formatFlags("tag", tag))
 	}
-	v.Commands = []string{command}
+	v.Commands = []string{command.String()}
 	return v.renderPage("publish", t.Name, data)
 }
 

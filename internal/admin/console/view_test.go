@@ -69,7 +69,7 @@ func TestJSONIsIndentedByDefault(t *testing.T) {
 }
 
 func TestMessageOfAnAWSClientIsShownWithItsUUID(t *testing.T) {
-	m := peekedMessage{Message: api.Message{ID: 17}}
+	m := peekedMessage{ID: 17}
 	require.Equal(t, "17", m.SenderID())
 	m.Attributes = (&api.MessageAttributes{Sender: "1"}).Pack()
 	require.Equal(t, m.UUID(0), m.SenderID())

@@ -50,7 +50,7 @@ func (h *monitoringHandlers) testChannel(ctx context.Context, o alarmOwner, name
 	if err := o.requireChannel(name); err != nil {
 		return err
 	}
-	test := api.Alarm{Rule: "test", Subject: api.Subject{Scope: api.ScopeCluster}, Severity: api.Warning, Since: h.Clock.Now().UTC()}
+	test := api.Alarm{Rule: "test", Scope: api.ScopeCluster, Severity: api.Warning, Since: h.Clock.Now().UTC()}
 	note := &notify.Notification{
 		ID: name + "-test-" + randomHex(8), Cluster: h.Cluster, Channel: name, Test: true,
 		Events: []*api.AlarmEvent{{Change: api.AlarmFired, Alarm: test}},

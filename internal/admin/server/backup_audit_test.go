@@ -10,7 +10,7 @@ import (
 
 func TestConnectionsOfOneBackupShareAnAuditRecord(t *testing.T) {
 	from := func(address string) api.AuditCount {
-		return withoutPort(api.AuditCount{Actor: api.Actor{Address: address}})
+		return withoutPort(api.AuditCount{Address: address})
 	}
 	require.Equal(t, from("127.0.0.1:40001"), from("127.0.0.1:40002"))
 	require.Equal(t, from("[::1]:40001"), from("[::1]:40002"))

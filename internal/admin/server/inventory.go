@@ -137,7 +137,7 @@ func (v *inventory) shards(shards []api.Shard) []adminapi.Shard {
 
 func (v *inventory) relocation(r *api.Relocation) adminapi.Relocation {
 	out := adminapi.Relocation{
-		Subject: adminapi.Subject{Account: r.Owner, Name: r.Name, Topic: r.Topic}, AccountName: v.table.AccountName(r.Owner),
+		Account: r.Owner, Name: r.Name, Topic: r.Topic, AccountName: v.table.AccountName(r.Owner),
 		ID: r.QueueID, Epoch: r.Epoch, Verb: r.Verb(), Method: r.Method.String(), Stage: r.Stage.String(), From: v.shards(r.From), To: v.shards(r.To),
 		Why: r.Reason, Began: time.UnixMilli(r.Began).UTC(),
 	}
@@ -162,7 +162,7 @@ func (v *inventory) planned(r *api.Relocation) adminapi.Relocation {
 // layout converts a queue and its relocation, which may be nil, to their admin API form.
 func (v *inventory) layout(s meta.Subject, q *api.Queue, r *api.Relocation) adminapi.Layout {
 	l := adminapi.Layout{
-		Subject: adminapi.Subject{Account: q.Owner, Name: q.Name, Topic: s.Topic}, AccountName: v.table.AccountName(q.Owner),
+		Account: q.Owner, Name: q.Name, Topic: s.Topic, AccountName: v.table.AccountName(q.Owner),
 		Epoch: q.Placement.Epoch(), Ordered: q.Ordered(), Pinned: q.Placement.Pinned,
 		Shards: v.shards(q.Shards), Sets: v.table.DataSets(), SeveralAccounts: len(v.table.Accounts()) > 1,
 	}

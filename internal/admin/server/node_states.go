@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -150,21 +151,22 @@ func (s *nodeStates) whyMoveWaits(table *meta.Table, m *adminapi.Move) string {
 	if i < 0 || !slices.ContainsFunc(m.From, leaves) {
 		return ""
 	}
-	why := fmt.Sprintf("the replica of set %d on node %d lacks messages, so the set keeps its old replicas", m.Set, m.To[i])
+	var why strings.Builder
+	why.WriteString(fmt.Sprintf("the replica of set %d on node %d lacks messages, so the set keeps its old replicas", m.Set, m.To[i]))
 	for _, id := range m.From {
 		if s.missing[id] == nil {
 			continue
 		}
-		why += fmt.Sprintf("; node %d may have the only copy, and does not answer: start it", id)
+		why.WriteString(fmt.Sprintf("; node %d may have the only copy, and does not answer: start it", id))
 		switch state := table.StateOf(id); {
 		case !leaves(id):
 		case state.Draining && state.Force:
-			why += " now; otherwise its forced drain gives up those messages within a minute"
+			why.WriteString(" now; otherwise its forced drain gives up those messages within a minute")
 		default:
-			why += ", or give up those messages with: " + forcedDrainCommand(id, state.Target)
+			why.WriteString(", or give up those messages with: " + forcedDrainCommand(id, state.Target))
 		}
 	}
-	return why
+	return why.String()
 }
 
 func forcedDrainCommand(id, target api.NodeID) string {

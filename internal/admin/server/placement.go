@@ -73,7 +73,7 @@ func (h *placementHandlers) getPlan(ctx context.Context, _ url.Values) (none adm
 	}
 	for _, s := range h.plannedSteps(h.Meta.Table()) {
 		plan.Steps = append(plan.Steps, adminapi.Step{
-			Subject: adminapi.Subject{Account: s.Owner, Name: s.Name, Topic: s.Topic}, AccountName: h.Meta.Table().AccountName(s.Owner),
+			Account: s.Owner, Name: s.Name, Topic: s.Topic, AccountName: h.Meta.Table().AccountName(s.Owner),
 			Verb: s.Verb, From: append([]api.SetID{}, s.From...), To: append([]api.SetID{}, s.To...), Why: s.Why, Waits: s.Waits,
 		})
 	}

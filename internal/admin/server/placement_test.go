@@ -11,13 +11,13 @@ import (
 
 func TestStepsForLoadWaitWhileSpreadIsOff(t *testing.T) {
 	plan := func(_ *meta.Table, byLoad bool) []controller.Step {
-		steps := []controller.Step{{Subject: meta.Subject{Name: "drained"}, Verb: "retire"}}
+		steps := []controller.Step{{Name: "drained", Verb: "retire"}}
 		if !byLoad {
 			return steps
 		}
 		return append(steps,
-			controller.Step{Subject: meta.Subject{Name: "far"}, Verb: "move"},
-			controller.Step{Subject: meta.Subject{Name: "hot"}, Verb: "stay", Waits: "it is pinned"})
+			controller.Step{Name: "far", Verb: "move"},
+			controller.Step{Name: "hot", Verb: "stay", Waits: "it is pinned"})
 	}
 	for spread, want := range map[bool][]string{
 		true:  {"", "", "it is pinned"},

@@ -11,7 +11,7 @@ import (
 func TestUsageOfARecoveredSetCountsOnce(t *testing.T) {
 	var history usageHistory
 	counts := func(number uint64, hour int64) bool {
-		list := api.AppendMetered(nil, &api.Metered{Shard: 1, Hour: hour, Counts: api.Counts{In: 1}})
+		list := api.AppendMetered(nil, &api.Metered{Shard: 1, Hour: hour, In: 1})
 		return len(history.withoutRepeats(number, list)) > 0
 	}
 	require.True(t, counts(5, 100))

@@ -13,6 +13,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 // Errors that callers check for. Both implementations report missing and existing files as fs.ErrNotExist and fs.ErrExist, and a
@@ -154,8 +155,8 @@ func MakeDirs(fs FS, dir string) error {
 	if err := fs.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	for i := len(parents) - 1; i >= 0; i-- {
-		if err := fs.SyncDir(parents[i]); err != nil {
+	for _, parent := range slices.Backward(parents) {
+		if err := fs.SyncDir(parent); err != nil {
 			return err
 		}
 	}

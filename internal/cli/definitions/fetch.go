@@ -33,14 +33,14 @@ func Fetch(ctx context.Context, c *client.Client, wanted *Set) (*Set, error) {
 	work, ctx := errgroup.WithContext(ctx)
 	work.SetLimit(maxConcurrentRequests)
 	for _, info := range queues {
-		q := &queueDefinition{definition: definition{name: info.Name}}
+		q := &queueDefinition{name: info.Name}
 		all.queues[api.FoldName(info.Name)] = q
 		if wanted == nil || wanted.queues[api.FoldName(info.Name)] != nil {
 			work.Go(func() error { return q.fetchSettings(ctx, c) })
 		}
 	}
 	for _, info := range topics {
-		t := &topicDefinition{definition: definition{name: info.Name}}
+		t := &topicDefinition{name: info.Name}
 		all.topics[api.FoldName(info.Name)] = t
 		if wanted == nil || wanted.topics[api.FoldName(info.Name)] != nil {
 			work.Go(func() error { return t.fetchSettings(ctx, c) })
@@ -138,5 +138,5 @@ func (t *topicDefinition) fetchSettings(ctx context.Context, c *client.Client) e
 func subscriptionFromAttributes(name string, at *client.SubscriptionAttributes) *subscriptionDefinition {
 	s := settings.FromAttributes[client.Subscription](settings.SubscriptionTable(), at)
 	s.Protocol, s.Endpoint, s.FilterPolicyScope = at.Protocol, at.Endpoint, cmp.Or(s.FilterPolicyScope, client.ScopeAttributes)
-	return &subscriptionDefinition{definition: definition{name: name}, settings: s, signed: &at.Signed}
+	return &subscriptionDefinition{name: name, settings: s, signed: &at.Signed}
 }

@@ -30,7 +30,7 @@ func Read(files []string, prune bool, readFile func(name string) ([]byte, error)
 	if len(files) == 0 {
 		return nil, exit.Usagef("no file was given; use -f FILE, or -f - for standard input")
 	}
-	r := definitionReader{all: new(Set), Checker: yamlfile.Checker{RejectNull: prune}}
+	r := definitionReader{all: new(Set), RejectNull: prune}
 	for _, name := range files {
 		data, err := readFile(name)
 		if err != nil {
@@ -84,7 +84,7 @@ func (r *definitionReader) queues(path string, section *yaml.Node) {
 		r.all.queues = make(map[string]*queueDefinition)
 	}
 	r.EachKey(path, "queues", section, nil, func(at, name string, section *yaml.Node) {
-		q := &queueDefinition{definition: definition{name: name, position: at}}
+		q := &queueDefinition{name: name, position: at}
 		if old := r.all.queues[api.FoldName(name)]; old != nil {
 			r.AddProblem(at, "the queue %s is given twice; the first is at %s", name, old.position)
 			return
@@ -120,7 +120,7 @@ func (r *definitionReader) topics(path string, section *yaml.Node) {
 		r.all.topics = make(map[string]*topicDefinition)
 	}
 	r.EachKey(path, "topics", section, nil, func(at, name string, section *yaml.Node) {
-		t := &topicDefinition{definition: definition{name: name, position: at}}
+		t := &topicDefinition{name: name, position: at}
 		if old := r.all.topics[api.FoldName(name)]; old != nil {
 			r.AddProblem(at, "the topic %s is given twice; the first is at %s", name, old.position)
 			return
@@ -155,7 +155,7 @@ func (r *definitionReader) topics(path string, section *yaml.Node) {
 func (r *definitionReader) subscriptions(path string, t *topicDefinition, section *yaml.Node) {
 	t.subscriptions = make(map[string]*subscriptionDefinition)
 	r.EachKey(path, "subscriptions", section, nil, func(at, name string, section *yaml.Node) {
-		d := &subscriptionDefinition{definition: definition{name: name, position: at}}
+		d := &subscriptionDefinition{name: name, position: at}
 		t.subscriptions[api.FoldName(name)] = d
 		var (
 			f      settings.Subscription

@@ -63,7 +63,7 @@ func subscribableTopics(ctx context.Context, c *client.Client) ([]client.TopicIn
 }
 
 func fetchSharedTopic(ctx context.Context, c *client.Client, name string) (*topicDefinition, error) {
-	t := &topicDefinition{definition: definition{name: name}, shared: true}
+	t := &topicDefinition{name: name, shared: true}
 	err := t.fetchSettings(ctx, c)
 	// The service hides the endpoints of the owner's subscriptions.
 	maps.DeleteFunc(t.subscriptions, func(_ string, d *subscriptionDefinition) bool { return d.settings.Endpoint == "" })

@@ -116,7 +116,7 @@ func (all *Set) FetchTrust(ctx context.Context, from *TrustRules) error {
 			continue
 		}
 		all.trust = append(all.trust, &trustDefinition{
-			definition: definition{name: describeRule(r.User, r.TrustConditions)},
+			name: describeRule(r.User, r.TrustConditions),
 			add: adminapi.NewTrustRule{
 				User: r.User, Operator: r.Operator, TrustConditions: r.TrustConditions, Disabled: !r.Enabled,
 				MaxDurationSeconds: r.MaxDurationSeconds, AllowOpen: r.Open,

@@ -273,7 +273,7 @@ func (in *Input) source(r io.Reader, defaults inputMessage, warn func(string)) (
 	var all messageSource
 	switch {
 	case in.csv:
-		t := &csvSource{csvReader: csvReader{lineReader: lines}, defaults: defaults, in: in}
+		t := &csvSource{lineReader: lines, defaults: defaults, in: in}
 		if err := t.readHeader(); errors.Is(err, context.Canceled) {
 			return nil, err
 		} else if err != nil {

@@ -52,7 +52,7 @@ func (t *csvSource) readHeader() error {
 
 // splitCSVLine splits a single line into trimmed cells. It returns nil if the line is not valid CSV.
 func splitCSVLine(line, comma string) (all []string) {
-	one := csvReader{lineReader: lineReader{r: bufio.NewReader(strings.NewReader(line)), max: len(line)}, comma: comma}
+	one := csvReader{r: bufio.NewReader(strings.NewReader(line)), max: len(line), comma: comma}
 	row, _, err := one.next()
 	if err != nil {
 		return nil

@@ -94,9 +94,9 @@ func (f *fakeSQS) create(name string, attributes map[string]string) *fakeQueue {
 
 func (f *fakeSQS) add(q *fakeQueue, body string, attributes sqsclient.Attributes) *fakeMessage {
 	f.lastID++
-	m := &fakeMessage{Message: sqsclient.Message{
+	m := &fakeMessage{
 		ID: strconv.Itoa(f.lastID), Body: body, MD5OfBody: digest(body), Attributes: attributes, MD5OfMessageAttributes: attributes.Digest(),
-	}}
+	}
 	q.messages = append(q.messages, m)
 	return m
 }

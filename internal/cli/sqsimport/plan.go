@@ -174,7 +174,7 @@ func (p *Plan) selectQueues(ctx context.Context) (urls []string, err error) {
 
 func newQueue(url string) *queue {
 	return &queue{
-		QueueReport: QueueReport{Name: path.Base(url), Definition: Missing}, source: location{url: url},
+		Name: path.Base(url), Definition: Missing, source: location{url: url},
 		held: make(map[string]*heldMessage), stoppedGroups: make(map[string]bool),
 	}
 }

@@ -58,7 +58,7 @@ func (p *Plan) leaveAllTopics(err error) {
 	p.leave("topic", "*", fmt.Sprintf("topics and subscriptions cannot be read, so none is copied (%v)", err))
 	if len(p.config.Names) == 0 && (sqsclient.IsDenied(err) || sqsclient.IsTemporary(err)) {
 		const problem = "the topics cannot be listed; allow the key sns:ListTopics, name the endpoint of SNS with --sns-from, or give --skip-topics"
-		p.topics = append(p.topics, &topic{TopicReport: TopicReport{Name: p.config.Prefix + "*", Definition: Skipped, Error: problem}})
+		p.topics = append(p.topics, &topic{Name: p.config.Prefix + "*", Definition: Skipped, Error: problem})
 	}
 }
 
@@ -88,7 +88,7 @@ func (p *Plan) readTopic(ctx context.Context, arn string) error {
 	case !matches && err == nil && !feeds:
 		return nil
 	}
-	t := &topic{TopicReport: TopicReport{Name: name, Definition: Missing}, arn: arn}
+	t := &topic{Name: name, Definition: Missing, arn: arn}
 	p.topics = append(p.topics, t)
 	if err == nil {
 		err = p.readTopicDefinition(ctx, t)
@@ -152,8 +152,8 @@ func obstacle(s sqsclient.Subscription, queue string) string {
 
 func (p *Plan) readSubscription(ctx context.Context, t *topic, listed sqsclient.Subscription) error {
 	s := &subscription{
-		SubscriptionReport: SubscriptionReport{Topic: t.Name, Protocol: listed.Protocol, Endpoint: displayEndpoint(listed), Definition: Missing},
-		endpoint:           listed.Endpoint, queue: ownQueue(listed, t.arn),
+		Topic: t.Name, Protocol: listed.Protocol, Endpoint: displayEndpoint(listed), Definition: Missing,
+		endpoint: listed.Endpoint, queue: ownQueue(listed, t.arn),
 	}
 	if reason := obstacle(listed, s.queue); reason != "" {
 		p.leave("subscription", s.Name(), reason)

@@ -97,8 +97,10 @@ func (w *Watcher) ServeReport(from api.NodeID, request []byte, reply func([]byte
 
 // ownReport returns what this node reaches.
 func (w *Watcher) ownReport() report {
-	r := report{node: w.cfg.Self, version: w.cfg.Meta.Table().Version()}
-	r.Serves = !w.RejectsClients() && !w.MetadataStale()
+	r := report{
+		node: w.cfg.Self, version: w.cfg.Meta.Table().Version(),
+		Serves: !w.RejectsClients() && !w.MetadataStale(),
+	}
 	for _, id := range w.cfg.Network.Peers() {
 		if w.cfg.Network.IsResponsive(id) && !w.Peer(id).Suspect() {
 			r.Reached = append(r.Reached, id)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestReportEncoding(t *testing.T) {
-	r := report{version: 300, Report: liveness.Report{Serves: true, Reached: []api.NodeID{2, 5}, Unreached: []api.SetID{3}}}
+	r := report{version: 300, Serves: true, Reached: []api.NodeID{2, 5}, Unreached: []api.SetID{3}}
 	r.node = 4
 	r.grant = keylease.Grant{Required: 5, Age: 6, Sets: []keylease.Membership{{Set: 7, Voters: []api.NodeID{8}}}}
 	r.ack = keylease.Ack{Version: 9, Uptime: 10, Holders: []keylease.Holder{{Node: 11, Age: 12}}}

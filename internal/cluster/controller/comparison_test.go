@@ -72,7 +72,7 @@ func TestComparisonRepairsASetAndThenCostsOneCall(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, 1, callsOfNextComparison(), "the first comparison has opened the shards")
 
-		_, err := w.m.SetQueue(t.Context(), owner, queues[0].Name, api.QueueSettings{VisibilityTimeout: ptr(int64(5))})
+		_, err := w.m.SetQueue(t.Context(), owner, queues[0].Name, api.QueueSettings{VisibilityTimeout: new(int64(5))})
 		require.NoError(t, err)
 		deleted, err := w.m.ChangeQueue(t.Context(), &meta.DeleteQueue{Owner: owner, Name: queues[1].Name})
 		require.NoError(t, err)

@@ -21,7 +21,7 @@ func TestLeaderDeletesAnUnconfirmedSubscription(t *testing.T) {
 		defer cancel()
 		_, err := m.CreateTopic(ctx, owner, "t", api.TopicSettings{})
 		require.NoError(t, err)
-		settings := api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://e")}
+		settings := api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: new("http://e")}
 		settings.SNS.Identity, settings.SNS.Confirmation = &api.SNSIdentity{UUID: "u"}, &api.Confirmation{State: api.PendingConfirmation}
 		_, sub, err := m.Subscribe(ctx, owner, "t", "s", settings)
 		require.NoError(t, err)

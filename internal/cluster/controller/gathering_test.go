@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -343,9 +344,7 @@ func TestHotSetReleasesGatheredQueuesByCopying(t *testing.T) {
 			m.run(60)
 			require.Len(t, m.done, 2)
 			m.done = nil
-			for name, offer := range row.offers {
-				m.offers[name] = offer
-			}
+			maps.Copy(m.offers, row.offers)
 			m.run(400)
 			require.Equal(t, row.done, m.done)
 		})

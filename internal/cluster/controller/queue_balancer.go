@@ -152,7 +152,7 @@ func (p *planner) trackRelocation(r *api.Relocation) {
 	for _, shard := range r.To {
 		if lasts := p.Liveness.Sets[shard.Set].LeaderlessFor; r.Stage == api.Begun && lasts >= liveness.AbsentAfter {
 			p.steps = append(p.steps, Step{
-				Subject: meta.Subject{Owner: r.Owner, Name: r.Name, Topic: r.Topic}, Verb: "cancel", From: setsOf(r.From), To: setsOf(r.To),
+				Owner: r.Owner, Name: r.Name, Topic: r.Topic, Verb: "cancel", From: setsOf(r.From), To: setsOf(r.To),
 				Why: fmt.Sprintf("set %d has had no leader for %s", shard.Set, seconds(lasts)),
 			})
 			return

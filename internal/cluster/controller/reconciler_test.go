@@ -135,7 +135,7 @@ func TestLeftoverTasksAreExecuted(t *testing.T) {
 		require.Equal(t, []string{fmt.Sprintf("open %d/%d v1", shard.Set, shard.ID)}, w.take())
 		require.Empty(t, w.m.Table().Tasks())
 
-		_, err := w.m.SetQueue(t.Context(), owner, "q", api.QueueSettings{VisibilityTimeout: ptr(int64(5))})
+		_, err := w.m.SetQueue(t.Context(), owner, "q", api.QueueSettings{VisibilityTimeout: new(int64(5))})
 		require.NoError(t, err)
 		pass(2 * gracePeriod)
 		require.Equal(t, []string{fmt.Sprintf("set %d/%d v2", shard.Set, shard.ID)}, w.take())
@@ -152,15 +152,15 @@ func TestSubscriptionShardsReceiveTheirFilters(t *testing.T) {
 	withReconciler(t, func(t *testing.T, w *reconcilerFixture) {
 		topic, err := w.m.CreateTopic(t.Context(), owner, "news", api.TopicSettings{})
 		require.NoError(t, err)
-		settings := api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://e"), Tags: ptr([]string{"a", "b"})}
+		settings := api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: new("http://e"), Tags: new([]string{"a", "b"})}
 		_, sub, err := w.m.Subscribe(t.Context(), owner, "news", "reader", settings)
 		require.NoError(t, err)
 		place := fmt.Sprintf("%d/%d", topic.Set, sub.ID.Shard())
 		pass(2 * gracePeriod)
 		require.Equal(t, []string{fmt.Sprintf("open %s v1 of %d with [a b]", place, topic.ID.Shard())}, w.take())
-		_, _, err = w.m.SetSubscription(t.Context(), owner, "news", "reader", api.SubscriptionSettings{Tags: ptr([]string(nil))})
+		_, _, err = w.m.SetSubscription(t.Context(), owner, "news", "reader", api.SubscriptionSettings{Tags: new([]string(nil))})
 		require.NoError(t, err)
-		_, err = w.m.SetTopic(t.Context(), owner, "news", api.TopicSettings{MsgRetentionSeconds: ptr(int64(60))})
+		_, err = w.m.SetTopic(t.Context(), owner, "news", api.TopicSettings{MsgRetentionSeconds: new(int64(60))})
 		require.NoError(t, err)
 		pass(2 * gracePeriod)
 		require.Equal(t, []string{fmt.Sprintf("set %s v3 of %d with []", place, topic.ID.Shard())}, w.take())
@@ -185,7 +185,7 @@ func TestDoneInTimeLeavesNothingToDo(t *testing.T) {
 func TestOpenOfNewerVersionAlsoSetsAttributes(t *testing.T) {
 	withReconciler(t, func(t *testing.T, w *reconcilerFixture) {
 		q := w.create(t, "q")
-		_, err := w.m.SetQueue(t.Context(), owner, "q", api.QueueSettings{VisibilityTimeout: ptr(int64(5))})
+		_, err := w.m.SetQueue(t.Context(), owner, "q", api.QueueSettings{VisibilityTimeout: new(int64(5))})
 		require.NoError(t, err)
 		pass(2 * gracePeriod)
 		at := fmt.Sprintf("%d/%d v2", q.Shards[0].Set, q.Shards[0].ID)
@@ -286,7 +286,7 @@ func TestDroppedSubscriptionIsReopenedOnlyIfItExists(t *testing.T) {
 			w.reconcile(t, func() {
 				_, err := w.m.CreateTopic(t.Context(), owner, "news", api.TopicSettings{})
 				require.NoError(t, err)
-				_, _, err = w.m.Subscribe(t.Context(), owner, "news", "reader", api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://e")})
+				_, _, err = w.m.Subscribe(t.Context(), owner, "news", "reader", api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: new("http://e")})
 				require.NoError(t, err)
 				pass(maxBackoff)
 				require.Empty(t, other.Table().Tasks())
@@ -385,7 +385,7 @@ func TestDropWaitsWhileAFailoverMayHaveUndoneTheDeletion(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newReconcilerFixture()
 			w.m.cfg.Other = peerAt{version: peer}
-			settings := api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://e")}
+			settings := api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: new("http://e")}
 			sites := api.Sites{Other: api.Site{Number: 2}, MetadataOwner: api.FirstSite, PeerFailover: &api.Switch{SwitchID: 18}}
 			for _, c := range []meta.Command{
 				&meta.CreateTopic{Owner: owner, Name: "news"},

@@ -48,7 +48,8 @@ func (w *world) meta(i int) *Meta {
 	return NewMeta(MetaConfig{MetadataCache: w.machines[i].cfg.MetadataCache, Do: w.do, Replica: func() bool { return true }})
 }
 
-func ptr[T any](v T) *T { return &v }
+//go:fix inline
+func ptr[T any](v T) *T { return new(v) }
 
 func TestMetaOnANodeWithReplica(t *testing.T) {
 	w := newWorld(3)
@@ -145,7 +146,7 @@ func checkMeta(t *testing.T, m *Meta) {
 	_, err = m.CreateQueue(ctx, owner, "Q", api.QueueSettings{})
 	require.Equal(t, api.ErrQueueExists, err)
 
-	changed, err := m.SetQueue(ctx, owner, "q", api.QueueSettings{RewindSeconds: ptr(int64(60))})
+	changed, err := m.SetQueue(ctx, owner, "q", api.QueueSettings{RewindSeconds: new(int64(60))})
 	require.NoError(t, err)
 	require.Equal(t, changed, m.Table().Queue(owner, "q"))
 	require.NoError(t, m.Done(ctx, q.Shards[0].ID, changed.Version))
@@ -176,12 +177,12 @@ func checkMeta(t *testing.T, m *Meta) {
 // checkTopics calls each method for topics and subscriptions once.
 func checkTopics(t *testing.T, m *Meta) {
 	ctx := t.Context()
-	topic, err := m.CreateTopic(ctx, owner, "news", api.TopicSettings{Trace: ptr(true)})
+	topic, err := m.CreateTopic(ctx, owner, "news", api.TopicSettings{Trace: new(true)})
 	require.NoError(t, err)
 	require.Equal(t, topic, m.Table().Topic(owner, "NEWS"))
 	_, err = m.CreateTopic(ctx, owner, "news", api.TopicSettings{})
 	require.Equal(t, api.ErrTopicExists, err)
-	asked := api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://e"), Tags: ptr([]string{"a"})}
+	asked := api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: new("http://e"), Tags: new([]string{"a"})}
 	of, sub, err := m.Subscribe(ctx, owner, "news", "reader", asked)
 	require.NoError(t, err)
 	require.Equal(t, topic, of)
@@ -189,10 +190,10 @@ func checkTopics(t *testing.T, m *Meta) {
 	_, _, err = m.Subscribe(ctx, owner, "news", "reader", asked)
 	require.Equal(t, api.ErrSubscriptionExists, err)
 
-	topic, err = m.SetTopic(ctx, owner, "news", api.TopicSettings{MsgRetentionSeconds: ptr(int64(60))})
+	topic, err = m.SetTopic(ctx, owner, "news", api.TopicSettings{MsgRetentionSeconds: new(int64(60))})
 	require.NoError(t, err)
 	require.Equal(t, topic, m.Table().Topic(owner, "news"))
-	of, sub, err = m.SetSubscription(ctx, owner, "news", "reader", api.SubscriptionSettings{Tags: ptr([]string{})})
+	of, sub, err = m.SetSubscription(ctx, owner, "news", "reader", api.SubscriptionSettings{Tags: new([]string{})})
 	require.NoError(t, err)
 	require.Equal(t, topic, of)
 	require.Empty(t, sub.Tags)

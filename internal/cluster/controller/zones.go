@@ -61,8 +61,7 @@ func (s *ClusterView) majorityZone(nodes []api.NodeID) string {
 // zoneSpreadMove returns a move that takes a replica out of a zone that has another replica of the set, or nil if there is no better
 // zone. It moves the preferred leader only as a last resort.
 func (s *ClusterView) zoneSpreadMove(set *api.Set) *Move {
-	for at := len(set.Replicas) - 1; at >= 0; at-- {
-		from := set.Replicas[at]
+	for at, from := range slices.Backward(set.Replicas) {
 		others := slices.Delete(slices.Clone(set.Replicas), at, at+1)
 		if to, ok := s.bestNode(set, others, from); ok && s.sameZone(to, others) < s.sameZone(from, others) {
 			return s.replaceReplica(set, at, to, fmt.Sprintf("two replicas of the set are in zone %s", s.node(from).Zone))

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -197,12 +198,12 @@ func number(seen *[]string, digest string) int {
 
 // Summary joins the descriptions of differences for an error message.
 func Summary(list []adminapi.SettingDifference) string {
-	text := ""
+	var text strings.Builder
 	for i := range list {
 		if i > 0 {
-			text += ". Also, "
+			text.WriteString(". Also, ")
 		}
-		text += list[i].What()
+		text.WriteString(list[i].What())
 	}
-	return text
+	return text.String()
 }

@@ -26,13 +26,14 @@ func JoinConfig(j Joiner, from Node) adminapi.NodeConfig {
 	file.set("node.id", fmt.Sprint(j.ID))
 	file.set("cluster.name", fmt.Sprintf("%q", j.Cluster))
 	file.set("cluster.join", "true")
-	nodes := fmt.Sprintf("\n    - {id: %d, peer: %q}", j.ID, at(j.Port))
+	var nodes strings.Builder
+	nodes.WriteString(fmt.Sprintf("\n    - {id: %d, peer: %q}", j.ID, at(j.Port)))
 	for _, n := range j.Members {
 		if n.ID != j.ID {
-			nodes += fmt.Sprintf("\n    - {id: %d, peer: %q}", n.ID, n.Peer)
+			nodes.WriteString(fmt.Sprintf("\n    - {id: %d, peer: %q}", n.ID, n.Peer))
 		}
 	}
-	file.set("cluster.nodes", nodes)
+	file.set("cluster.nodes", nodes.String())
 	// The peer address may be that of a NAT, so the node listens on all interfaces. A loopback address never is, and other nodes of the
 	// same machine may use the same port.
 	listen := ":" + j.Port

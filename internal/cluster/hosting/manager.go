@@ -21,7 +21,6 @@ import (
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/datadir"
 	"github.com/opencmq/cmq/internal/store/msgindex"
-	"github.com/opencmq/cmq/internal/store/segment"
 )
 
 // Storage says how the replicas use the disk.
@@ -224,10 +223,8 @@ const initialSegment = 4 << 20
 func (m *Manager) storeOptions(h *Replica) store.Options {
 	o := &m.cfg.Storage
 	opt := store.Options{
-		Options: segment.Options{
-			Cluster: m.cfg.Identity.Stamp(), Set: uint16(h.ID), Replica: uint64(m.cfg.Self),
-			SegmentSize: o.SegmentSize, InitialSegmentSize: initialSegment, CacheBytes: o.CacheBytes, Background: true, Logger: m.cfg.Logger,
-		},
+		Cluster: m.cfg.Identity.Stamp(), Set: uint16(h.ID), Replica: uint64(m.cfg.Self),
+		SegmentSize: o.SegmentSize, InitialSegmentSize: initialSegment, CacheBytes: o.CacheBytes, Background: true, Logger: m.cfg.Logger,
 		Serial: func(f func() error) error { return h.Host.Serial(f) },
 		Voters: set.Voters, SingleReplica: len(h.replicas) == 1,
 	}

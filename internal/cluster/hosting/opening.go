@@ -21,7 +21,6 @@ import (
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/datadir"
-	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
 
 // The data directory and the controller's metadata determine which replicas a node has. The configuration does not: otherwise a
@@ -312,7 +311,7 @@ func (m *Manager) openStore(o *pendingReplica) (*store.Store, error) {
 	if o.h.ID != api.ControllerSet {
 		index += m.cfg.FirstBlock.Start()
 	}
-	st, err := store.Create(o.h.fs, dir, o.opt, store.Snapshot{Snapshot: snapshotfile.Snapshot{Index: index, Term: 1, ConfState: confState}})
+	st, err := store.Create(o.h.fs, dir, o.opt, store.Snapshot{Index: index, Term: 1, ConfState: confState})
 	if err != nil {
 		return nil, err
 	}

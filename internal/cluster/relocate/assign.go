@@ -38,7 +38,7 @@ func (c *driver) commitAssignment(ctx context.Context) error {
 		return err
 	}
 	err = c.AssignShards(ctx, &meta.AssignShards{
-		Subject: meta.Subject{Owner: c.Owner, Name: c.Name}, Queue: c.QueueID,
+		Owner: c.Owner, Name: c.Name, Queue: c.QueueID,
 		From: api.Ordinals(c.From), To: api.Ordinals(c.To), Home: home,
 	})
 	if refusal, refused := errors.AsType[*api.Error](err); refused && api.EffectOf(err) == api.EffectNone {

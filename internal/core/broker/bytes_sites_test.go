@@ -14,11 +14,13 @@ func TestBytesOfSites(t *testing.T) {
 	mark := func(n uint64) api.ReplicationPosition {
 		return api.ReplicationPosition{FailoverEpoch: 1, Number: n, Messages: n + 1, Bytes: n + 2}
 	}
-	s := ownership{id: 2, role: Demoted, epoch: 3}
-	s.mirror = mirrorState{position: mark(4), mode: api.SiteWait, lastSwitch: 7, handedOver: true, inSyncSince: 8, waitEndedAt: 9, last: newestIDs{10, 11}}
-	s.local = localMirrorState{
-		offset: -12, handOverUnacked: true, reported: true, promised: mark(13), forkPosition: mark(16), lagPosition: mark(19), seed: 22, demotedTo: 23, lagSince: 24,
-		forkLast: newestIDs{25, 26}, forkSnapshot: []byte{27},
+	s := ownership{
+		id: 2, role: Demoted, epoch: 3,
+		mirror: mirrorState{position: mark(4), mode: api.SiteWait, lastSwitch: 7, handedOver: true, inSyncSince: 8, waitEndedAt: 9, last: newestIDs{10, 11}},
+		local: localMirrorState{
+			offset: -12, handOverUnacked: true, reported: true, promised: mark(13), forkPosition: mark(16), lagPosition: mark(19), seed: 22, demotedTo: 23, lagSince: 24,
+			forkLast: newestIDs{25, 26}, forkSnapshot: []byte{27},
+		},
 	}
 	f := codec.Writer(nil)
 	s.fields(&f)

@@ -189,7 +189,7 @@ func (m *deadOrderModel) purge() {
 // moveFirst lets the job select a group up to one of its messages.
 func (m *deadOrderModel) moveFirst() {
 	if x := m.pickDue(api.StateReady); x != nil {
-		m.apply(&command.Pick{ID: 1, Picked: []command.Picked{{To: 9, LaneSeq: command.LaneSeq{Lane: x.at.Lane}, N: x.at.Seq + 1}}})
+		m.apply(&command.Pick{ID: 1, Picked: []command.Picked{{To: 9, Lane: x.at.Lane, N: x.at.Seq + 1}}})
 	}
 }
 

@@ -181,7 +181,7 @@ func (c *copies) seed(unit api.ShardID) {
 	for id, s := range state.Shards {
 		stage := func(lane int64, lo, hi uint64) bool {
 			c.give(unit, 0, func(b *command.Builder) {
-				run := command.Staged{LaneSeq: command.LaneSeq{Lane: lane, Seq: lo}, N: uint16(hi - lo), Sent: 1}
+				run := command.Staged{Lane: lane, Seq: lo, N: uint16(hi - lo), Sent: 1}
 				b.AddStored(command.Op{Shard: id, Call: &command.Stage{Runs: []command.Staged{run}}}, make([]command.Stored, hi-lo))
 			})
 			return true

@@ -292,7 +292,7 @@ func TestJobDoesNotMoveMessagesPastALockedOne(t *testing.T) {
 	r.do(&command.StartJob{ID: 1})
 	pick := &command.Pick{ID: 1}
 	r.b.LanesFrom(groupShard, api.FirstGroupLane, func(l LaneInfo) bool {
-		pick.Picked = append(pick.Picked, command.Picked{To: 9, LaneSeq: command.LaneSeq{Lane: l.Lane, Seq: l.Cursor}, N: l.Tail - l.Cursor})
+		pick.Picked = append(pick.Picked, command.Picked{To: 9, Lane: l.Lane, Seq: l.Cursor, N: l.Tail - l.Cursor})
 		return true
 	})
 	require.Nil(t, r.do(pick).Err)

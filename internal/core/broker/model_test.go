@@ -666,7 +666,7 @@ func (s *modelShard) status(now int64) [4]int64 {
 // look lists the messages in a state one by one, in the order of a peek.
 func (s *modelShard) look(now int64, of api.State, back bool) (list []ViewRun) {
 	for _, m := range s.settled(now).messages {
-		p := ViewRun{LaneSeq: command.LaneSeq{Lane: m.lane, Seq: m.seq}, N: 1}
+		p := ViewRun{Lane: m.lane, Seq: m.seq, N: 1}
 		switch m.state {
 		case returned:
 			p.State, p.Count, p.First = api.StateReady, m.count, m.first
@@ -688,7 +688,7 @@ func (s *modelShard) look(now int64, of api.State, back bool) (list []ViewRun) {
 		list = append(list, p)
 	}
 	for _, m := range s.prepared {
-		list = append(list, ViewRun{LaneSeq: command.LaneSeq{Lane: PreparedLane, Seq: uint64(m.id)}, N: 1, State: api.StatePrepared, Prepared: m.half()})
+		list = append(list, ViewRun{Lane: PreparedLane, Seq: uint64(m.id), N: 1, State: api.StatePrepared, Prepared: m.half()})
 	}
 	part := func(lane int64) int {
 		switch lane {
@@ -741,7 +741,7 @@ func (s *modelShard) transferHead(limit int) (number uint64, first *message, at 
 		if m.number != list[0].number+uint64(i) || m.to != list[0].to || len(at) == limit {
 			break
 		}
-		at = append(at, InTransit{LaneSeq: command.LaneSeq{Lane: m.lane, Seq: m.seq}, Count: m.count, GivenUp: m.given, Why: m.why})
+		at = append(at, InTransit{Lane: m.lane, Seq: m.seq, Count: m.count, GivenUp: m.given, Why: m.why})
 	}
 	return list[0].number, list[0], at
 }

@@ -15,7 +15,7 @@ func TestSkippedNumbersAreInTheSnapshotOfEveryLevel(t *testing.T) {
 			b, id := New(1), api.QueueID(1).Shard(0)
 			b.level = level
 			attributes := api.ShardAttributes{MsgRetention: time.Hour, DeadLetter: api.DeadLetterPolicy{Queue: 2, MaxReceiveCount: 1}}
-			b.OpenLostShard(Member{ID: id, OpenShard: api.OpenShard{Version: 1, Attributes: attributes}})
+			b.OpenLostShard(Member{ID: id, Version: 1, Attributes: attributes})
 			b.shards[id].Arrive(0, 1)
 			require.Nil(t, b.shards[id].ChangeMessage(&api.ChangeMessage{Change: api.ChangeDeadLetter}))
 

@@ -36,7 +36,7 @@ func TestPoliciesChooseMessageByMessage(t *testing.T) {
 	r.subscribe(3, func(s *api.Subscriber, _ *api.ShardAttributes) { s.Inactive = true })
 	r.subscribe(4, withPolicy(`not a policy`, false))
 	number := api.MessageAttributes{Typed: []api.TypedAttribute{{Name: "n", Type: "Number", Value: []byte("7")}}}
-	structured := api.MessageAttributes{SystemAttributes: api.SystemAttributes{Structure: api.JSONStructure}}
+	structured := api.MessageAttributes{Structure: api.JSONStructure}
 	c := &api.Publish{
 		Bodies:     [][]byte{[]byte(`{"color":"blue"}`), []byte(`{"color":"red"}`), []byte(`{"default":"{\"color\":\"red\"}"}`), []byte(`{"default":"x","color":"red"}`)},
 		Attributes: []api.PackedAttributes{number.Pack(), {}, structured.Pack(), structured.Pack()},

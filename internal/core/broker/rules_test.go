@@ -722,7 +722,7 @@ func TestJob(t *testing.T) {
 		place = op.Next
 	}
 	run := func(to api.QueueID, from, n uint64) command.Picked {
-		return command.Picked{To: to, LaneSeq: command.LaneSeq{Seq: from}, N: n}
+		return command.Picked{To: to, Seq: from, N: n}
 	}
 	leaving := func(number uint64, to api.QueueID, want ...uint64) {
 		t.Helper()

@@ -22,7 +22,7 @@ func (b *Broker) openChild(t *ownership, c *api.Handover, out *Output) (api.Prog
 		return api.ProgressReversible, nil
 	}
 	b.vacate(t, out)
-	*t = ownership{id: t.id, role: Active, epoch: c.Epoch, newChild: true, since: b.index, ownershipState: ownershipState{sealed: true}}
+	*t = ownership{id: t.id, role: Active, epoch: c.Epoch, newChild: true, since: b.index, sealed: true}
 	b.insert(t.id, &shard{Shard: queue.NewAtFloor(t.id.Ordinal(), c.Attributes, c.CounterFloor), version: c.Version, saved: b.writers})
 	out.Arrived = append(out.Arrived, t.id)
 	return api.ProgressReversible, nil

@@ -122,14 +122,12 @@ func readHeader(h []byte, size int64) (b Batch, l layout, err error) {
 		return b, l, fmt.Errorf("%w: checksum of the header", ErrDamaged)
 	}
 	b = Batch{
-		Header: Header{
-			Level:    level,
-			Proposer: binary.LittleEndian.Uint64(h[8:]),
-			Number:   binary.LittleEndian.Uint64(h[16:]),
-			Time:     int64(binary.LittleEndian.Uint64(h[24:])),
-		},
-		Slots: int(binary.LittleEndian.Uint16(h[6:])),
-		Count: int(binary.LittleEndian.Uint32(h[32:])),
+		Level:    level,
+		Proposer: binary.LittleEndian.Uint64(h[8:]),
+		Number:   binary.LittleEndian.Uint64(h[16:]),
+		Time:     int64(binary.LittleEndian.Uint64(h[24:])),
+		Slots:    int(binary.LittleEndian.Uint16(h[6:])),
+		Count:    int(binary.LittleEndian.Uint32(h[32:])),
 	}
 	l.table = headerSize + int64(binary.LittleEndian.Uint32(h[36:]))
 	l.bodies = l.table + int64(b.Slots)*slotSize

@@ -52,7 +52,7 @@ func TestBytesOfSQSCalls(t *testing.T) {
 		b.Add(op)
 		golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+featureSQS, b.Finish(33))
 	}
-	attributes := api.MessageAttributes{Typed: []api.TypedAttribute{{Name: "n", Type: "Binary", Value: []byte{0}}}, Sender: "1", MessageKeys: api.MessageKeys{GroupID: "g"}, SystemAttributes: api.SystemAttributes{TraceHeader: "t"}}
+	attributes := api.MessageAttributes{Typed: []api.TypedAttribute{{Name: "n", Type: "Binary", Value: []byte{0}}}, Sender: "1", GroupID: "g", TraceHeader: "t"}
 	golden.Bytes(t, "attributes of a message", featureSQS, attributes.Pack().Bytes())
 	require.Equal(t, attributes, attributes.Pack().Unpack())
 

@@ -87,7 +87,7 @@ type world struct {
 }
 
 func firstWorld() world {
-	s := site{metadata: metadata{knownID: [2]bool{true}, number: 1}, topic: topic{stored: 1}}
+	s := site{knownID: [2]bool{true}, number: 1, stored: 1}
 	s.records[0].version, s.shards[0].version = 1, 1
 	w := world{sites: [2]site{s, s}, nextTransfer: [2]uint8{1}}
 	w.sites[1].follower = true

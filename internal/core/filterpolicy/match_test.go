@@ -60,7 +60,7 @@ func TestConditions(t *testing.T) {
 	} {
 		p := mustParse(t, `{"k":[`+row.condition+`]}`, true)
 		for want, values := range map[bool]string{true: row.matching, false: row.others} {
-			for _, v := range strings.Fields(values) {
+			for v := range strings.FieldsSeq(values) {
 				requireMatch(t, want, p, unlimited(nil, []byte(`{"k":`+v+`}`)), row.condition, v)
 			}
 		}
@@ -84,7 +84,7 @@ func TestStructureOfBodies(t *testing.T) {
 		p := mustParse(t, row.policy, true)
 		require.Equal(t, row.others != "", p.ReadsBody())
 		for want, bodies := range map[bool]string{true: row.matching, false: row.others} {
-			for _, body := range strings.Fields(bodies) {
+			for body := range strings.FieldsSeq(bodies) {
 				requireMatch(t, want, p, unlimited(nil, []byte(body)), row.policy, body)
 			}
 		}
@@ -95,7 +95,7 @@ func TestAttributes(t *testing.T) {
 	attribute := func(name, dataType, text string) api.TypedAttribute {
 		return api.TypedAttribute{Name: name, Type: dataType, Value: []byte(text)}
 	}
-	attributes := api.MessageAttributes{SystemAttributes: api.SystemAttributes{Subject: "s"}, Typed: []api.TypedAttribute{
+	attributes := api.MessageAttributes{Subject: "s", Typed: []api.TypedAttribute{
 		attribute("a.b", "String", "dotted"), attribute("array", "String.Array", `["x", 2, true, null]`), attribute("binary", "Binary", "x"),
 		attribute("broken", "String.Array", "[x"), attribute("long", "Number.java.lang.Long", "+007"), attribute("text", "String.label", "7"),
 	}}
@@ -124,7 +124,7 @@ func TestAttributes(t *testing.T) {
 }
 
 func TestPolicyAppliesToTheDefaultTextOfAStructuredMessage(t *testing.T) {
-	attributes := api.MessageAttributes{SystemAttributes: api.SystemAttributes{Structure: api.JSONStructure}}
+	attributes := api.MessageAttributes{Structure: api.JSONStructure}
 	m := unlimited(attributes.Pack().Bytes(), []byte(`{"default":"{\"a\":1}","sqs":"x"}`))
 	requireMatch(t, true, mustParse(t, `{"a":[1]}`, true), m)
 	requireMatch(t, false, mustParse(t, `{"sqs":["x"]}`, true), m)

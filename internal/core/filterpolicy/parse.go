@@ -293,7 +293,7 @@ func (p *parser) test(array *value, of *rule) (*test, error) {
 	case len(array.items) > maxValues(p.forEvents):
 		return nil, errTooComplex
 	}
-	b := testBuilder{test: test{rule: of, source: array.text, comparisons: len(array.items)}, budget: p.budget, forEvents: p.forEvents}
+	b := testBuilder{rule: of, source: array.text, comparisons: len(array.items), budget: p.budget, forEvents: p.forEvents}
 	for i := range array.items {
 		if err := b.add(&array.items[i]); err != nil {
 			return nil, err

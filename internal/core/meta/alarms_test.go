@@ -23,7 +23,7 @@ func alarmCommands() []Command {
 		}},
 		&PutSilence{api.Silence{ID: 1, Rule: "r", Account: "a", Match: "m", Until: later, By: "b", Comment: "c"}},
 		&UpdateAlarms{0, []api.AlarmClearing{{ID: 7, Reason: api.ClearExpired}}, []uint64{8}, []api.Alarm{{
-			ID: 1, Rule: "r", Subject: api.Subject{Scope: api.ScopeQueue, Account: "a", Name: "n"}, Severity: api.Warning, Metric: api.MetricOut, Value: 2,
+			ID: 1, Rule: "r", Scope: api.ScopeQueue, Account: "a", Name: "n", Severity: api.Warning, Metric: api.MetricOut, Value: 2,
 			Since: later, Silenced: true, Acknowledged: later, AcknowledgedBy: "b", Comment: "c", Threshold: 3, Below: true, Channels: []string{"c"},
 		}}},
 		&AcknowledgeAlarm{1, "c"}, &ClaimNotification{"c", 0, 2}, &SettleNotification{"c", 2, true, "f", 1},

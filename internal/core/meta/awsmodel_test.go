@@ -61,7 +61,7 @@ func subscriberActions(actions map[string]func(*rapid.T), m *model, step modelSt
 		}
 		topic := m.topics[0]
 		c := &Subscribe{topic.owner, topic.name, queues.Draw(t, "name"), drawSubscriptionSettings(t, queues)}
-		c.Settings.Protocol, c.Settings.Endpoint = ptr(api.ProtocolQueue), ptr(api.EndpointInAccount(otherAccount(topic.owner), "a"))
+		c.Settings.Protocol, c.Settings.Endpoint = ptr(api.ProtocolQueue), new(api.EndpointInAccount(otherAccount(topic.owner), "a"))
 		c.Settings.Keys, c.Settings.Agent, c.Settings.FilterPolicy = &[]string{"#"}, nil, nil
 		step(t, c, m.subscribe(c, *now))
 	}

@@ -14,9 +14,9 @@ import (
 // commands returns example commands with a non-zero value in every field.
 func commands() []Command {
 	full := api.QueueSettings{
-		MaxMsgHeapNum: ptr(int64(1)), PollingWaitSeconds: ptr(int64(2)), VisibilityTimeout: ptr(int64(3)),
-		MaxMsgSize: ptr(int64(4)), MsgRetentionSeconds: ptr(int64(5)), RewindSeconds: ptr(int64(6)), Trace: ptr(true),
-		Transaction: ptr(true), FirstQueryInterval: ptr(int64(9)), MaxQueryCount: ptr(int64(10)), MaxInFlight: ptr(int64(11)),
+		MaxMsgHeapNum: new(int64(1)), PollingWaitSeconds: new(int64(2)), VisibilityTimeout: new(int64(3)),
+		MaxMsgSize: new(int64(4)), MsgRetentionSeconds: new(int64(5)), RewindSeconds: new(int64(6)), Trace: new(true),
+		Transaction: new(true), FirstQueryInterval: new(int64(9)), MaxQueryCount: new(int64(10)), MaxInFlight: new(int64(11)),
 		DeadLetter: &api.DeadLetterSettings{Queue: "d", Policy: 1, MaxReceiveCount: 7, MaxTimeToLive: 8},
 	}
 	key := api.AccessKey{ID: "i", Secret: "s", Owner: "o", Enabled: true}
@@ -28,7 +28,7 @@ func commands() []Command {
 		},
 		&PutNode{node},
 		&CreateQueue{"o", "n", full, 9},
-		&SetQueue{"o", "n", api.QueueSettings{RewindSeconds: ptr(int64(0))}},
+		&SetQueue{"o", "n", api.QueueSettings{RewindSeconds: new(int64(0))}},
 		&SetQueue{"o", "n", full},
 		&DeleteQueue{Owner: "o", Name: "n"},
 		&DeleteQueue{Owner: "o", Name: "n", Force: true},
@@ -38,12 +38,12 @@ func commands() []Command {
 		&PutKey{key},
 		&DeleteKey{"i"},
 		&CreateTopic{"o", "t", fullTopicSettings()},
-		&SetTopic{"o", "t", api.TopicSettings{Trace: ptr(false)}},
-		&SetTopic{"o", "t", api.TopicSettings{MsgRetentionSeconds: ptr(int64(60))}},
+		&SetTopic{"o", "t", api.TopicSettings{Trace: new(false)}},
+		&SetTopic{"o", "t", api.TopicSettings{MsgRetentionSeconds: new(int64(60))}},
 		&Subscribe{"o", "t", "s", fullSubscriptionSettings()},
 		&SetSubscription{"o", "t", "s", fullSubscriptionSettings()},
-		&SetSubscription{"o", "t", "s", api.SubscriptionSettings{Tags: ptr([]string(nil))}},
-		&SetSubscription{"o", "t", "s", api.SubscriptionSettings{Headers: ptr([]string{"a=b"})}},
+		&SetSubscription{"o", "t", "s", api.SubscriptionSettings{Tags: new([]string(nil))}},
+		&SetSubscription{"o", "t", "s", api.SubscriptionSettings{Headers: new([]string{"a=b"})}},
 		&Unsubscribe{Owner: "o", Topic: "t", Name: "s"},
 		&DeleteTopic{Owner: "o", Name: "t"},
 		&RaiseLevel{api.Level2},
@@ -99,23 +99,23 @@ func commands() []Command {
 		&AdvanceVersion{128, 7},
 		&SetMessageAudit{"12", true},
 		&RecordRequests{List: []api.AuditCount{
-			{Actor: api.Actor{Account: "12", User: "13", Key: "k", Address: "a", Request: "r"}, Action: "b", On: "o", Refusal: "w", Times: 3},
+			{Account: "12", User: "13", Key: "k", Address: "a", Request: "r", Action: "b", On: "o", Refusal: "w", Times: 3},
 		}},
-		&RecordRequests{[]api.AuditCount{{Action: "b", AuditedMessage: api.AuditedMessage{MsgID: "7", Subscription: "s"}}}, true, false},
+		&RecordRequests{[]api.AuditCount{{Action: "b", MsgID: "7", Subscription: "s"}}, true, false},
 		&RecordRequests{[]api.AuditCount{{Action: "b", ReplayFrom: "t"}}, true, true},
 		&WithActor{api.Actor{Account: "12", User: "13", Key: "k", Address: "a", Request: "r"}, &UnbindDeadLetter{"o", "n"}},
 	}, alarmCommands()...)
 }
 
 func fullTopicSettings() api.TopicSettings {
-	return api.TopicSettings{MaxMsgSize: ptr(int64(1)), MsgRetentionSeconds: ptr(int64(2)), Filter: ptr(api.FilterKeys), Trace: ptr(true)}
+	return api.TopicSettings{MaxMsgSize: new(int64(1)), MsgRetentionSeconds: new(int64(2)), Filter: ptr(api.FilterKeys), Trace: new(true)}
 }
 
 func fullSubscriptionSettings() api.SubscriptionSettings {
 	return api.SubscriptionSettings{
-		Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://e"), Strategy: ptr(api.BackoffRetry), Format: ptr(api.FormatCloudEvents),
-		Tags: ptr([]string{"a", "b"}), Keys: ptr([]string{"k.*", "#"}), Secret: ptr("x"), Rate: ptr(int64(2)), Concurrency: ptr(int64(3)),
-		Ordered: ptr(true), Paused: ptr(true), DeadLetter: ptr("d"), CA: ptr(strings.Repeat("c", maxString+1)), Agent: ptr("g"),
+		Protocol: ptr(api.ProtocolHTTP), Endpoint: new("http://e"), Strategy: ptr(api.BackoffRetry), Format: ptr(api.FormatCloudEvents),
+		Tags: new([]string{"a", "b"}), Keys: new([]string{"k.*", "#"}), Secret: new("x"), Rate: new(int64(2)), Concurrency: new(int64(3)),
+		Ordered: new(true), Paused: new(true), DeadLetter: new("d"), CA: new(strings.Repeat("c", maxString+1)), Agent: new("g"),
 	}
 }
 
@@ -232,10 +232,10 @@ func populatedState(t testing.TB) *State {
 	require.Nil(t, s.Apply(&CompleteTask{deleted.Shards[1].ID, 2}, start+2).Err)
 	settled := create(t, s, "settled", api.QueueSettings{})
 	require.Nil(t, s.Apply(&CompleteTask{settled.Shards[0].ID, 1}, start+3).Err)
-	require.Nil(t, s.Apply(&SetQueue{owner, "settled", api.QueueSettings{VisibilityTimeout: ptr(int64(9))}}, start+4).Err)
+	require.Nil(t, s.Apply(&SetQueue{owner, "settled", api.QueueSettings{VisibilityTimeout: new(int64(9))}}, start+4).Err)
 	createTopic(t, s, "news", fullTopicSettings())
 	settings := fullSubscriptionSettings()
-	settings.DeadLetter = ptr("dead")
+	settings.DeadLetter = new("dead")
 	subscribe(t, s, "news", "reader", settings)
 	require.Nil(t, s.Apply(&CompleteTask{subscribe(t, s, "news", "left", settings).ID.Shard(), 1}, start+5).Err)
 	require.Nil(t, s.Apply(&Unsubscribe{Owner: owner, Topic: "news", Name: "left"}, start+6).Err)

@@ -121,7 +121,7 @@ func (t *Table) PlanSpare(q *api.Queue, byOperator bool) *AddSpare {
 	for nth := range api.SparesPerSite {
 		ordinal := api.SpareOrdinal(t.Site(), nth)
 		if _, used := q.FindShard(ordinal); !used {
-			return &AddSpare{Subject: Subject{Owner: q.Owner, Name: q.Name}, Shard: q.ID.Shard(ordinal)}
+			return &AddSpare{Owner: q.Owner, Name: q.Name, Shard: q.ID.Shard(ordinal)}
 		}
 	}
 	return nil

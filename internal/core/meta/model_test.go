@@ -403,14 +403,14 @@ func drawSettings(t *rapid.T, names *rapid.Generator[string]) (s api.QueueSettin
 		if !rapid.Bool().Draw(t, label+"?") {
 			return nil
 		}
-		return ptr(rapid.SampledFrom(values).Draw(t, label))
+		return new(rapid.SampledFrom(values).Draw(t, label))
 	}
 	s.MsgRetentionSeconds = maybe("retention", 60, 400, 1000)
 	s.RewindSeconds = maybe("rewind", 0, 60, 500)
 	s.VisibilityTimeout = maybe("lock", 30, 31)
 	s.MaxInFlight = maybe("in flight", 1, 10_000_000)
 	if rapid.IntRange(0, 3).Draw(t, "transaction?") == 0 {
-		s.Transaction = ptr(rapid.Bool().Draw(t, "transaction"))
+		s.Transaction = new(rapid.Bool().Draw(t, "transaction"))
 	}
 	if rapid.Bool().Draw(t, "dead letter?") {
 		s.DeadLetter = &api.DeadLetterSettings{

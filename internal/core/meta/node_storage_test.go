@@ -22,7 +22,7 @@ func TestQueuesStayOffAKeylessNode(t *testing.T) {
 	q := create("first") // although every set has a node without a key
 	require.Zero(t, m.KeylessNode(3, q.Shards), "the nodes of set 3 already have the queue")
 	for _, way := range []api.RelocationMethod{api.Copying, api.Sealing} {
-		move := &Relocate{Subject: Subject{Owner: owner, Name: q.Name}, Epoch: 1, Way: way, Sets: []api.SetID{2}}
+		move := &Relocate{Owner: owner, Name: q.Name, Epoch: 1, Way: way, Sets: []api.SetID{2}}
 		require.ErrorContains(t, m.ignores(move), "node 4 of set 2 has reported no storage key")
 	}
 	m.must(&SetLostSets{[]api.LostSet{{Set: 1}, {Set: 3}}})

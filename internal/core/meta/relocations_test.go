@@ -150,7 +150,7 @@ func requireRestorable(t require.TestingT, s *State) {
 
 func TestRelocationRefusals(t *testing.T) {
 	m := newRelocationFixture(t)
-	m.must(&CreateQueue{Owner: owner, Name: "ordered", Shards: 1, Settings: api.QueueSettings{MaxInFlight: ptr(int64(1))}})
+	m.must(&CreateQueue{Owner: owner, Name: "ordered", Shards: 1, Settings: api.QueueSettings{MaxInFlight: new(int64(1))}})
 	m.must(&CreateQueue{Owner: owner, Name: "busy", Shards: 1})
 	m.finishTasks()
 	m.must(&CreateQueue{Owner: owner, Name: "new", Shards: 1})
@@ -165,7 +165,7 @@ func TestRelocationRefusals(t *testing.T) {
 	}{
 		{"no such queue", &Relocate{Subject: named("t")}, api.ErrQueueNotExist},
 		{"no such topic", &Relocate{Subject: Subject{owner, "q", true}}, api.ErrTopicNotExist},
-		{"queue of another owner", &Relocate{Subject: Subject{Owner: "2", Name: "q"}}, api.ErrQueueNotExist},
+		{"queue of another owner", &Relocate{Owner: "2", Name: "q"}, api.ErrQueueNotExist},
 		{"plan for another layout", &Relocate{Subject: theQueue, Epoch: 2, Way: api.Copying, Sets: []api.SetID{2}}, api.ErrRelocating},
 		{"one is under way", m.request(named("busy"), api.Copying, 0, 2), api.ErrRelocating},
 		{"no way", m.request(theQueue, 0, 0, 2), api.ErrParameters},
@@ -280,7 +280,7 @@ func TestSealingPrefersTheActiveShardOfASet(t *testing.T) {
 func TestOrderedQueueCanOnlyLoseShards(t *testing.T) {
 	m := newRelocationFixture(t)
 	m.seal(1, 2)
-	m.must(&SetQueue{owner, "q", api.QueueSettings{MaxInFlight: ptr(int64(1))}})
+	m.must(&SetQueue{owner, "q", api.QueueSettings{MaxInFlight: new(int64(1))}})
 	require.ErrorContains(t, m.ignores(m.request(theQueue, api.Sealing, 0, 1, 3)), "it keeps the order")
 	require.Equal(t, "merge", m.seal(2).Verb())
 }
@@ -403,7 +403,7 @@ func TestPinAllowsManualRelocation(t *testing.T) {
 }
 
 func TestAttributeChangeReachesRelocatedShards(t *testing.T) {
-	change := &SetQueue{owner, "q", api.QueueSettings{VisibilityTimeout: ptr(int64(5))}}
+	change := &SetQueue{owner, "q", api.QueueSettings{VisibilityTimeout: new(int64(5))}}
 	t.Run("pending before a copy", func(t *testing.T) {
 		m := newRelocationFixture(t)
 		m.must(change)
@@ -436,7 +436,7 @@ func TestTasksOfSubscriptionsFollowTheirTopic(t *testing.T) {
 	m.must(&CreateTopic{Owner: owner, Name: "other"})
 	m.finishTasks()
 	r := m.begin(theTopic, api.Copying, 0, 1)
-	m.must(&SetSubscription{owner, "t", "changed", api.SubscriptionSettings{Tags: ptr([]string{"a"})}})
+	m.must(&SetSubscription{owner, "t", "changed", api.SubscriptionSettings{Tags: new([]string{"a"})}})
 	gone := m.must(&Unsubscribe{Owner: owner, Topic: "t", Name: "gone"}).Subscription
 	m.must(&Subscribe{owner, "t", "new", toURL()})
 	m.must(&Subscribe{owner, "other", "foreign", toURL()})

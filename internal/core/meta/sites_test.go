@@ -59,7 +59,7 @@ func TestLinkSetsHomeSiteAndUnlinkClearsIt(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, q.Linked())
 
-	move := &Relocate{Subject: Subject{Owner: "1", Name: "q"}, Epoch: 1, Way: api.Sealing, Sets: []api.SetID{1025}}
+	move := &Relocate{Owner: "1", Name: "q", Epoch: 1, Way: api.Sealing, Sets: []api.SetID{1025}}
 	_, refusal := s.Table().Preview(move)
 	require.ErrorContains(t, refusal, "mirrored to the other site")
 	move.Way = api.Copying
@@ -70,7 +70,7 @@ func TestLinkSetsHomeSiteAndUnlinkClearsIt(t *testing.T) {
 }
 
 func TestLinkRefusals(t *testing.T) {
-	move := &Relocate{Subject: Subject{Owner: "1", Name: "q"}, Epoch: 1, Way: api.Copying, Sets: []api.SetID{2}}
+	move := &Relocate{Owner: "1", Name: "q", Epoch: 1, Way: api.Copying, Sets: []api.SetID{2}}
 	for why, row := range map[string]struct {
 		link   *PutSites
 		before []Command

@@ -25,7 +25,7 @@ func setEntry(key, value string) *api.MapChange {
 }
 
 func fullSNSTopicSettings() api.TopicSettings {
-	on := ptr(true)
+	on := new(true)
 	return api.TopicSettings{
 		Groups: api.TopicGroupSettings{FIFO: on, DedupByContent: on, DedupPerGroup: on},
 		SNS: api.SNSTopicSettings{
@@ -48,8 +48,8 @@ func withState(s api.SubscriptionSettings, state api.ConfirmationState) api.Subs
 
 func fullSNSSubscriptionSettings() api.SubscriptionSettings {
 	s := withState(bySNS(toQueue("orders")), api.PendingConfirmation)
-	s.Format, s.FilterPolicy, s.FilterOnBody = ptr(api.FormatSNSRaw), ptr(`{"a":[1]}`), ptr(true)
-	s.SNS.Delivery, s.SNS.Stored = ptr(exampleDeliveryPolicy()), setEntry("e", "f")
+	s.Format, s.FilterPolicy, s.FilterOnBody = ptr(api.FormatSNSRaw), new(`{"a":[1]}`), new(true)
+	s.SNS.Delivery, s.SNS.Stored = new(exampleDeliveryPolicy()), setEntry("e", "f")
 	return s
 }
 
@@ -127,10 +127,10 @@ func TestSNSCommandsAreEncodedAndNeedTheirLevelAtBothSites(t *testing.T) {
 
 func TestSNSRefusals(t *testing.T) {
 	s, _ := clusterWithTopic(t)
-	fifo := api.TopicSettings{Groups: api.TopicGroupSettings{FIFO: ptr(true)}}
+	fifo := api.TopicSettings{Groups: api.TopicGroupSettings{FIFO: new(true)}}
 	createTopic(t, s, "t.fifo", fifo)
 	createTopic(t, s, strings.Repeat("9", api.MaxTopicNameLength), api.TopicSettings{})
-	create(t, s, "q.fifo", api.QueueSettings{Groups: api.GroupSettings{FIFO: ptr(true)}})
+	create(t, s, "q.fifo", api.QueueSettings{Groups: api.GroupSettings{FIFO: new(true)}})
 	create(t, s, "standard", api.QueueSettings{})
 	subscribe(t, s, "t.fifo", "ordered", bySNS(toQueue("q.fifo")))
 	subscribe(t, s, "news", "sns", withState(bySNS(toURL()), api.PendingConfirmation))
@@ -141,18 +141,18 @@ func TestSNSRefusals(t *testing.T) {
 	for want, c := range map[string]Command{
 		"topic name format":            &CreateTopic{Owner: owner, Name: "standard.fifo"},
 		"whether a topic is FIFO":      &SetTopic{owner, "news", fifo},
-		"only a FIFO topic":            &SetTopic{owner, "news", api.TopicSettings{Groups: api.TopicGroupSettings{DedupByContent: ptr(true)}}},
+		"only a FIFO topic":            &SetTopic{owner, "news", api.TopicSettings{Groups: api.TopicGroupSettings{DedupByContent: new(true)}}},
 		"delivers only to queues":      &Subscribe{owner, "t.fifo", "s", toURL()},
 		"FIFO queue to a standard":     &Subscribe{owner, "news", "s", bySNS(toQueue("q.fifo"))},
-		"as its dead-letter queue":     &SetSubscription{owner, "t.fifo", "ordered", api.SubscriptionSettings{DeadLetter: ptr("standard")}},
-		"the endpoint of":              set("sns", api.SubscriptionSettings{Endpoint: ptr("http://other")}),
+		"as its dead-letter queue":     &SetSubscription{owner, "t.fifo", "ordered", api.SubscriptionSettings{DeadLetter: new("standard")}},
+		"the endpoint of":              set("sns", api.SubscriptionSettings{Endpoint: new("http://other")}),
 		"must have the format":         set("sns", api.SubscriptionSettings{Format: ptr(api.FormatJSON)}),
-		"an agent cannot":              set("sns", api.SubscriptionSettings{Agent: ptr("plant")}),
+		"an agent cannot":              set("sns", api.SubscriptionSettings{Agent: new("plant")}),
 		"the ARN of":                   set("sns", api.SubscriptionSettings{SNS: api.SNSSubscriptionSettings{Identity: &api.SNSIdentity{UUID: "u"}}}),
 		"DeliveryPolicy":               set("sns", api.SubscriptionSettings{SNS: api.SNSSubscriptionSettings{Delivery: &api.DeliveryPolicy{Rate: -1}}}),
 		"can have SNS attributes":      set("cmq", bySNS(api.SubscriptionSettings{})),
 		api.ErrFormat.Text:             set("cmq", api.SubscriptionSettings{Format: ptr(api.FormatSNS)}),
-		"the filter policy is not val": set("cmq", api.SubscriptionSettings{FilterPolicy: ptr(`{"a":1}`)}),
+		"the filter policy is not val": set("cmq", api.SubscriptionSettings{FilterPolicy: new(`{"a":1}`)}),
 	} {
 		before := s.Digest()
 		err := s.Apply(c, start).Err
@@ -160,7 +160,7 @@ func TestSNSRefusals(t *testing.T) {
 		require.Contains(t, err.Text, want)
 		require.Equal(t, before, s.Digest(), want)
 	}
-	edited := s.Apply(&SetSubscription{owner, "t.fifo", "ordered", api.SubscriptionSettings{Format: ptr(api.FormatJSON), Paused: ptr(true)}}, start)
+	edited := s.Apply(&SetSubscription{owner, "t.fifo", "ordered", api.SubscriptionSettings{Format: ptr(api.FormatJSON), Paused: new(true)}}, start)
 	require.Nil(t, edited.Err)
 	require.Equal(t, api.FormatSNS, edited.Subscription.Format, "the official clients send JSON with every protocol")
 	require.Equal(t, "secret-uuid", edited.Subscription.SNS.UUID)
@@ -170,7 +170,7 @@ func TestChangesOfSNSSettingsReachTheShard(t *testing.T) {
 	s, _ := clusterWithTopic(t)
 	create(t, s, "dead", api.QueueSettings{})
 	settings := withState(bySNS(toURL()), api.PendingConfirmation)
-	settings.DeadLetter = ptr("dead")
+	settings.DeadLetter = new("dead")
 	shard := subscribe(t, s, "news", "s", settings).ID.Shard()
 	taskAfter := func(c Command) Task {
 		for _, task := range s.Table().Tasks() {
@@ -235,12 +235,12 @@ func TestLimitsOfFilterPolicies(t *testing.T) {
 		oneMore, err := Decode(Encode(&Subscribe{owner, "t0", "more", settings}))
 		require.NoError(t, err)
 		require.ErrorContains(t, s.Apply(oneMore, start).Err, want)
-		require.Nil(t, s.Apply(&SetSubscription{owner, "t0", "s0", api.SubscriptionSettings{FilterPolicy: ptr("")}}, start).Err)
+		require.Nil(t, s.Apply(&SetSubscription{owner, "t0", "s0", api.SubscriptionSettings{FilterPolicy: new("")}}, start).Err)
 		require.Nil(t, s.Apply(oneMore, start).Err, want)
 		require.Nil(t, s.Apply(&Unsubscribe{Owner: owner, Topic: "t0", Name: "more"}, start).Err)
 		require.Nil(t, s.Apply(oneMore, start).Err, want)
 	}
-	tooLong := &SetSubscription{Settings: api.SubscriptionSettings{FilterPolicy: ptr(largest + " ")}}
+	tooLong := &SetSubscription{Settings: api.SubscriptionSettings{FilterPolicy: new(largest + " ")}}
 	require.ErrorContains(t, CheckFilterPolicyCost(tooLong), "limit of 262144 bytes")
 }
 
@@ -280,7 +280,7 @@ func TestConditionalChangesOfASubscription(t *testing.T) {
 	commands := func(id api.SubscriptionID, c api.Confirmation) []Command {
 		condition := &api.SubscriptionCondition{ID: id, Confirmation: &c}
 		return []Command{
-			&SetSubscription{owner, "news", "s", api.SubscriptionSettings{Paused: ptr(true), If: condition}},
+			&SetSubscription{owner, "news", "s", api.SubscriptionSettings{Paused: new(true), If: condition}},
 			&Unsubscribe{Owner: owner, Topic: "news", Name: "s", If: condition},
 		}
 	}

@@ -11,10 +11,10 @@ import (
 
 // sqsQueueSettings gives a value to every setting of featureSQS.
 func sqsQueueSettings() api.QueueSettings {
-	return api.QueueSettings{DelaySeconds: ptr(int64(5)), VisibilityTimeout: ptr(int64(0)), SQS: api.SQSSettings{
+	return api.QueueSettings{DelaySeconds: new(int64(5)), VisibilityTimeout: new(int64(0)), SQS: api.SQSSettings{
 		Tags:       &api.MapChange{Remove: []string{"old"}, Set: api.NewTextMap(map[string]string{"team": "payments"})},
 		Stored:     &api.MapChange{Expect: api.NewTextMap(map[string]string{"Policy": ""}), Set: api.NewTextMap(map[string]string{"Policy": "{}"})},
-		RequireTLS: ptr(true), Sources: ptr(api.OnlySources("A")), UnrestrictedDeadLetter: true,
+		RequireTLS: new(true), Sources: new(api.OnlySources("A")), UnrestrictedDeadLetter: true,
 	}}
 }
 

@@ -35,7 +35,8 @@ func threeNodes() *Bootstrap {
 	}
 }
 
-func ptr[T any](v T) *T { return &v }
+//go:fix inline
+func ptr[T any](v T) *T { return new(v) }
 
 func create(t testing.TB, s *State, name string, settings api.QueueSettings) *api.Queue {
 	r := s.Apply(&CreateQueue{Owner: owner, Name: name, Settings: settings, Shards: 1}, start)
@@ -150,8 +151,8 @@ func TestCreateRefusals(t *testing.T) {
 		{"bad name", CreateQueue{Name: "1a"}, api.ErrQueueName},
 		{"no shards", CreateQueue{Name: "x", Shards: -1}, api.ErrParameters},
 		{"too many shards", CreateQueue{Name: "x", Shards: 129}, api.ErrParameters},
-		{"rewind beyond default retention", CreateQueue{Name: "x", Settings: api.QueueSettings{RewindSeconds: ptr(int64(345601))}}, api.ErrRewindRetention},
-		{"retention overflows", CreateQueue{Name: "x", Settings: api.QueueSettings{MsgRetentionSeconds: ptr(int64(1) << 60)}}, api.ErrParameterRange("")},
+		{"rewind beyond default retention", CreateQueue{Name: "x", Settings: api.QueueSettings{RewindSeconds: new(int64(345601))}}, api.ErrRewindRetention},
+		{"retention overflows", CreateQueue{Name: "x", Settings: api.QueueSettings{MsgRetentionSeconds: new(int64(1) << 60)}}, api.ErrParameterRange("")},
 		{"no such dead-letter queue", CreateQueue{Name: "x", Settings: deadLetter("none")}, api.ErrDeadLetterNotExist},
 		{"itself", CreateQueue{Name: "x", Settings: deadLetter("x")}, api.ErrDeadLetterNotExist},
 		{"dead-letter queue has a policy", CreateQueue{Name: "x", Settings: deadLetter("source")}, api.ErrDeadLetterNest},
@@ -206,7 +207,7 @@ func TestDeadLetterRules(t *testing.T) {
 	}
 	require.Equal(t, api.ErrDeadLetterBinds, set("free", deadLetter("dead")))
 	require.Nil(t, set("s6", byAge("dead", 300)), "a queue that is bound already may change its policy")
-	require.Equal(t, api.ErrDeadLetterParams, set("s6", api.QueueSettings{MsgRetentionSeconds: ptr(int64(300))}))
+	require.Equal(t, api.ErrDeadLetterParams, set("s6", api.QueueSettings{MsgRetentionSeconds: new(int64(300))}))
 	require.Equal(t, api.ErrDeadLetterNest, set("dead", deadLetter("free")), "is somebody's dead-letter queue")
 	require.Equal(t, api.ErrDeadLetterNest, set("free", deadLetter("s1")), "names a queue with a policy")
 	require.Equal(t, api.ErrDeadLetterNest, set("free", deadLetter("free")), "itself")
@@ -229,8 +230,8 @@ func TestDeadLetterRules(t *testing.T) {
 
 func TestSetQueueMergesSettingsAndRaisesVersion(t *testing.T) {
 	s := cluster(t)
-	q := create(t, s, "q", api.QueueSettings{RewindSeconds: ptr(int64(100))})
-	r := s.Apply(&SetQueue{owner, "Q", api.QueueSettings{PollingWaitSeconds: ptr(int64(9))}}, start+5000)
+	q := create(t, s, "q", api.QueueSettings{RewindSeconds: new(int64(100))})
+	r := s.Apply(&SetQueue{owner, "Q", api.QueueSettings{PollingWaitSeconds: new(int64(9))}}, start+5000)
 	require.Nil(t, r.Err)
 	require.Equal(t, 9*time.Second, r.Queue.Attributes.PollingWait)
 	require.Equal(t, 100*time.Second, r.Queue.Attributes.Rewind)
@@ -238,10 +239,10 @@ func TestSetQueueMergesSettingsAndRaisesVersion(t *testing.T) {
 	require.Equal(t, time.UnixMilli(start).UTC(), r.Queue.Created)
 	require.Equal(t, time.UnixMilli(start+5000).UTC(), r.Queue.Modified)
 	require.Equal(t, api.ErrRewindRetention,
-		s.Apply(&SetQueue{owner, "q", api.QueueSettings{MsgRetentionSeconds: ptr(int64(99))}}, start).Err)
+		s.Apply(&SetQueue{owner, "q", api.QueueSettings{MsgRetentionSeconds: new(int64(99))}}, start).Err)
 	require.Equal(t, api.ErrQueueNotExist, s.Apply(&SetQueue{owner, "none", api.QueueSettings{}}, start).Err)
 
-	same := s.Apply(&SetQueue{owner, "q", api.QueueSettings{PollingWaitSeconds: ptr(int64(9))}}, start+6000)
+	same := s.Apply(&SetQueue{owner, "q", api.QueueSettings{PollingWaitSeconds: new(int64(9))}}, start+6000)
 	require.Equal(t, r.Queue.Version, same.Queue.Version)
 	require.Equal(t, time.UnixMilli(start+6000).UTC(), same.Queue.Modified)
 }
@@ -278,7 +279,7 @@ func TestTasksSurviveUntilDone(t *testing.T) {
 	task(SetShard, 3)
 	done(3)
 	require.Empty(t, s.Table().Tasks())
-	s.Apply(&SetQueue{owner, "q", api.QueueSettings{PollingWaitSeconds: ptr(int64(5))}}, start)
+	s.Apply(&SetQueue{owner, "q", api.QueueSettings{PollingWaitSeconds: new(int64(5))}}, start)
 	require.Empty(t, s.Table().Tasks(), "the shards do not care how long a poll waits")
 
 	deleted := s.Apply(&DeleteQueue{Owner: owner, Name: "q"}, start).Queue
@@ -354,7 +355,7 @@ func TestPublishedTablesDoNotChange(t *testing.T) {
 	table := s.Table()
 	require.Same(t, table, s.Table())
 	before := table.Encode()
-	s.Apply(&SetQueue{owner, "q", api.QueueSettings{VisibilityTimeout: ptr(int64(5))}}, start+1)
+	s.Apply(&SetQueue{owner, "q", api.QueueSettings{VisibilityTimeout: new(int64(5))}}, start+1)
 	create(t, s, "r", deadLetter("q"))
 	s.Apply(&PutNode{api.Node{ID: 9}}, start)
 	s.Apply(&DeleteKey{"AKID"}, start)

@@ -10,7 +10,7 @@ import (
 )
 
 func pushing(s api.SubscriptionSettings) api.SubscriptionSettings {
-	s.Protocol, s.Endpoint = ptr(api.ProtocolHTTP), ptr("http://example.com/")
+	s.Protocol, s.Endpoint = ptr(api.ProtocolHTTP), new("http://example.com/")
 	return s
 }
 
@@ -26,8 +26,8 @@ func TestGroupSettingsOfSubscriptionsAreStored(t *testing.T) {
 		settings api.SubscriptionSettings
 		want     api.GroupPolicy
 	}{
-		"fifo":    {api.SubscriptionSettings{FIFO: ptr(true), Strategy: ptr(api.BackoffRetry)}, api.GroupPolicy{FIFO: true}},
-		"limited": {api.SubscriptionSettings{MaxInFlightPerGroup: ptr(int64(300)), Paused: ptr(true), Headers: &[]string{"a=b"}}, api.GroupPolicy{MaxInFlight: 300}},
+		"fifo":    {api.SubscriptionSettings{FIFO: new(true), Strategy: ptr(api.BackoffRetry)}, api.GroupPolicy{FIFO: true}},
+		"limited": {api.SubscriptionSettings{MaxInFlightPerGroup: new(int64(300)), Paused: new(true), Headers: &[]string{"a=b"}}, api.GroupPolicy{MaxInFlight: 300}},
 	} {
 		command, err := Decode(Encode(&Subscribe{owner, "news", name, pushing(row.settings)}))
 		require.NoError(t, err)
@@ -44,7 +44,7 @@ func TestGroupSettingsOfSubscriptionsAreStored(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, r.Subscription, records[0].Value)
 	}
-	changed := s.Apply(&SetSubscription{owner, "news", "limited", api.SubscriptionSettings{MaxInFlightPerGroup: ptr(int64(2))}}, start)
+	changed := s.Apply(&SetSubscription{owner, "news", "limited", api.SubscriptionSettings{MaxInFlightPerGroup: new(int64(2))}}, start)
 	require.Nil(t, changed.Err)
 	pending, _ := sortedmap.Get(s.tasks, changed.Subscription.ID.Shard())
 	require.EqualValues(t, 2, pending.Version, "the shard must get the new limit")
@@ -52,7 +52,7 @@ func TestGroupSettingsOfSubscriptionsAreStored(t *testing.T) {
 
 func TestUnsupportedGroupSettingsOfSubscriptions(t *testing.T) {
 	s, _ := clusterWithTopic(t)
-	on, two, backoff := ptr(true), ptr(int64(2)), ptr(api.BackoffRetry)
+	on, two, backoff := new(true), new(int64(2)), ptr(api.BackoffRetry)
 	subscribe(t, s, "news", "fifo", pushing(api.SubscriptionSettings{FIFO: on}))
 	subscribe(t, s, "news", "plain", pushing(api.SubscriptionSettings{}))
 	subscribe(t, s, "news", "queue", toQueue("orders"))
@@ -62,11 +62,11 @@ func TestUnsupportedGroupSettingsOfSubscriptions(t *testing.T) {
 		want   string
 	}{
 		{"plain", api.SubscriptionSettings{FIFO: on}, "cannot be changed"},
-		{"fifo", api.SubscriptionSettings{FIFO: ptr(false)}, "cannot be changed"},
+		{"fifo", api.SubscriptionSettings{FIFO: new(false)}, "cannot be changed"},
 		{"fifo", api.SubscriptionSettings{Ordered: on}, "both FIFO"},
 		{"fifo", api.SubscriptionSettings{MaxInFlightPerGroup: two}, "a FIFO subscription cannot have"},
 		{"plain", api.SubscriptionSettings{MaxInFlightPerGroup: two, Strategy: backoff}, "one message at a time"},
-		{"plain", api.SubscriptionSettings{MaxInFlightPerGroup: ptr(int64(-1))}, "maxInFlightPerGroup"},
+		{"plain", api.SubscriptionSettings{MaxInFlightPerGroup: new(int64(-1))}, "maxInFlightPerGroup"},
 		{"queue", api.SubscriptionSettings{MaxInFlightPerGroup: two}, "forwards to a queue"},
 	} {
 		err := s.Apply(&SetSubscription{owner, "news", row.name, row.change}, start).Err
@@ -80,7 +80,7 @@ func TestGroupSettingsOfSubscriptionsNeedTheirLevelAtBothSites(t *testing.T) {
 	s, _ := clusterWithTopic(t)
 	link := api.Sites{Other: api.Site{Number: 2}, MetadataOwner: 1}
 	require.Nil(t, s.Apply(&PutSites{Sites: link}, start).Err)
-	create := &Subscribe{owner, "news", "s", pushing(api.SubscriptionSettings{FIFO: ptr(true)})}
+	create := &Subscribe{owner, "news", "s", pushing(api.SubscriptionSettings{FIFO: new(true)})}
 	require.Equal(t, api.ErrUpgradePending, s.Apply(create, start).Err)
 	link.Revision, link.PeerLevel = s.sites.Revision, api.ClusterLevel(featureGroups)
 	require.Nil(t, s.Apply(&PutSites{Sites: link}, start).Err)

@@ -358,10 +358,10 @@ func describeTopics(t *Table, owner string) (list []string) {
 
 func drawTopicSettings(t *rapid.T) (s api.TopicSettings) {
 	if rapid.Bool().Draw(t, "size?") {
-		s.MaxMsgSize = ptr(rapid.SampledFrom([]int64{1024, 65536}).Draw(t, "size"))
+		s.MaxMsgSize = new(rapid.SampledFrom([]int64{1024, 65536}).Draw(t, "size"))
 	}
 	if rapid.Bool().Draw(t, "retention?") {
-		s.MsgRetentionSeconds = ptr(rapid.SampledFrom([]int64{60, 86400}).Draw(t, "retention"))
+		s.MsgRetentionSeconds = new(rapid.SampledFrom([]int64{60, 86400}).Draw(t, "retention"))
 	}
 	return s
 }
@@ -369,30 +369,30 @@ func drawTopicSettings(t *rapid.T) (s api.TopicSettings) {
 func drawSubscriptionSettings(t *rapid.T, queues *rapid.Generator[string]) (s api.SubscriptionSettings) {
 	maybe := func(label string) bool { return rapid.IntRange(0, 2).Draw(t, label+"?") == 0 }
 	if maybe("endpoint") {
-		s.Endpoint = ptr(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "endpoint"))
+		s.Endpoint = new(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "endpoint"))
 	}
 	if maybe("strategy") {
-		s.Strategy = ptr(rapid.SampledFrom([]api.Strategy{api.BackoffRetry, api.ExponentialRetry}).Draw(t, "strategy"))
+		s.Strategy = new(rapid.SampledFrom([]api.Strategy{api.BackoffRetry, api.ExponentialRetry}).Draw(t, "strategy"))
 	}
 	if maybe("tags") {
-		s.Tags = ptr(rapid.SampledFrom([][]string{nil, {"x"}, {"x", "y"}}).Draw(t, "tags"))
+		s.Tags = new(rapid.SampledFrom([][]string{nil, {"x"}, {"x", "y"}}).Draw(t, "tags"))
 	}
 	if maybe("keys") {
-		s.Keys = ptr(rapid.SampledFrom([][]string{nil, {"#"}, {"a.*", "b"}}).Draw(t, "keys"))
+		s.Keys = new(rapid.SampledFrom([][]string{nil, {"#"}, {"a.*", "b"}}).Draw(t, "keys"))
 	}
 	if maybe("ordered") {
-		s.Ordered = ptr(rapid.Bool().Draw(t, "ordered"))
+		s.Ordered = new(rapid.Bool().Draw(t, "ordered"))
 	}
 	if maybe("agent") {
-		s.Agent = ptr(rapid.SampledFrom([]string{"", "plant", "office"}).Draw(t, "agent"))
+		s.Agent = new(rapid.SampledFrom([]string{"", "plant", "office"}).Draw(t, "agent"))
 	}
 	if maybe("filter policy") {
-		s.FilterPolicy = ptr(rapid.SampledFrom([]string{"", `{"a":[1]}`, `{"b":["x"]}`}).Draw(t, "filter policy"))
+		s.FilterPolicy = new(rapid.SampledFrom([]string{"", `{"a":[1]}`, `{"b":["x"]}`}).Draw(t, "filter policy"))
 	}
 	if maybe("dead letter") {
-		s.DeadLetter = ptr("")
+		s.DeadLetter = new("")
 		if rapid.Bool().Draw(t, "bound") {
-			s.DeadLetter = ptr(queues.Draw(t, "dead letter"))
+			s.DeadLetter = new(queues.Draw(t, "dead letter"))
 		}
 	}
 	return s
@@ -414,7 +414,7 @@ func snsActions(actions map[string]func(*rapid.T), m *model, step func(*rapid.T,
 		}
 		topic := rapid.SampledFrom(m.topics).Draw(t, "topic")
 		c := &Subscribe{topic.owner, topic.name, names.Draw(t, "name"), api.SubscriptionSettings{
-			Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("a"), Keys: &[]string{"#"}, SNS: api.SNSSubscriptionSettings{Identity: drawIdentity(t)},
+			Protocol: ptr(api.ProtocolHTTP), Endpoint: new("a"), Keys: &[]string{"#"}, SNS: api.SNSSubscriptionSettings{Identity: drawIdentity(t)},
 		}}
 		step(t, c, m.subscribe(c, *now))
 	}
@@ -449,8 +449,8 @@ func topicActions(actions map[string]func(*rapid.T), m *model, step func(*rapid.
 	}
 	actions["subscribe"] = func(t *rapid.T) {
 		c := &Subscribe{owners.Draw(t, "owner"), names.Draw(t, "topic"), names.Draw(t, "name"), drawSubscriptionSettings(t, queues)}
-		c.Settings.Protocol = ptr(rapid.SampledFrom([]api.Protocol{api.ProtocolHTTP, api.ProtocolQueue}).Draw(t, "protocol"))
-		c.Settings.Endpoint = ptr("a")
+		c.Settings.Protocol = new(rapid.SampledFrom([]api.Protocol{api.ProtocolHTTP, api.ProtocolQueue}).Draw(t, "protocol"))
+		c.Settings.Endpoint = new("a")
 		step(t, c, m.subscribe(c, *now))
 	}
 	actions["set subscription"] = func(t *rapid.T) {

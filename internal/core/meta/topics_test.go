@@ -29,7 +29,7 @@ func toQueue(queue string) api.SubscriptionSettings {
 
 // toURL is a subscription that delivers to a URL.
 func toURL() api.SubscriptionSettings {
-	return api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: ptr("http://e")}
+	return api.SubscriptionSettings{Protocol: ptr(api.ProtocolHTTP), Endpoint: new("http://e")}
 }
 
 func TestTopicsHaveThePublishedDefaults(t *testing.T) {
@@ -80,7 +80,7 @@ func TestTopicRefusals(t *testing.T) {
 	s := cluster(t)
 	create(t, s, "dead", api.QueueSettings{})
 	create(t, s, "source", deadLetter("dead"))
-	create(t, s, "bank", api.QueueSettings{Transaction: ptr(true)})
+	create(t, s, "bank", api.QueueSettings{Transaction: new(true)})
 	createTopic(t, s, "tags", api.TopicSettings{})
 	createTopic(t, s, "keys", api.TopicSettings{Filter: ptr(api.FilterKeys)})
 	subscribe(t, s, "tags", "Reader", toURL())
@@ -98,8 +98,8 @@ func TestTopicRefusals(t *testing.T) {
 		{"topic of that name in other case", &CreateTopic{Name: "TAGS"}, api.ErrTopicExists},
 		{"name of a topic", &CreateTopic{Name: "1"}, api.ErrTopicName},
 		{"filter", &CreateTopic{Name: "x", Settings: api.TopicSettings{Filter: ptr(api.FilterType(3))}}, api.ErrParameterRange("")},
-		{"retention overflows", &CreateTopic{Name: "x", Settings: api.TopicSettings{MsgRetentionSeconds: ptr(int64(1) << 60)}}, api.ErrParameterRange("")},
-		{"size below 0", &SetTopic{Name: "tags", Settings: api.TopicSettings{MaxMsgSize: ptr(int64(-1))}}, api.ErrParameterRange("")},
+		{"retention overflows", &CreateTopic{Name: "x", Settings: api.TopicSettings{MsgRetentionSeconds: new(int64(1) << 60)}}, api.ErrParameterRange("")},
+		{"size below 0", &SetTopic{Name: "tags", Settings: api.TopicSettings{MaxMsgSize: new(int64(-1))}}, api.ErrParameterRange("")},
 		{"no topic to set", &SetTopic{Name: "none"}, api.ErrTopicNotExist},
 		{"no topic to delete", &DeleteTopic{Name: "none"}, api.ErrTopicNotExist},
 		{"topic with subscriptions", &DeleteTopic{Name: "tags"}, api.ErrTopicInUse},
@@ -113,16 +113,16 @@ func TestTopicRefusals(t *testing.T) {
 		{"format", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Format = ptr(api.Format("x")) })}, api.ErrFormat},
 		{"too many tags", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Tags = &tooMany })}, api.ErrFilterTags},
 		{"too many keys", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Keys = &tooMany })}, api.ErrBindingKeys},
-		{"rate below 0", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Rate = ptr(int64(-1)) })}, api.ErrParameterRange("")},
-		{"rate overflows", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Rate = ptr(int64(1) << 40) })}, api.ErrParameterRange("")},
-		{"concurrency below 0", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Concurrency = ptr(int64(-1)) })}, api.ErrParameterRange("")},
-		{"an agent for a queue", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Protocol, s.Agent = ptr(api.ProtocolQueue), ptr("plant") })}, api.ErrParameterRange("")},
-		{"an agent for mail", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Protocol, s.Agent = ptr(api.ProtocolMail), ptr("plant") })}, api.ErrParameterRange("")},
-		{"no such dead-letter queue", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.DeadLetter = ptr("none") })}, api.ErrDeadLetterNotExist},
-		{"dead-letter queue has a policy", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.DeadLetter = ptr("source") })}, api.ErrDeadLetterNest},
-		{"dead-letter queue is transactional", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.DeadLetter = ptr("bank") })}, api.ErrDeadLetterParams},
+		{"rate below 0", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Rate = new(int64(-1)) })}, api.ErrParameterRange("")},
+		{"rate overflows", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Rate = new(int64(1) << 40) })}, api.ErrParameterRange("")},
+		{"concurrency below 0", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Concurrency = new(int64(-1)) })}, api.ErrParameterRange("")},
+		{"an agent for a queue", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Protocol, s.Agent = ptr(api.ProtocolQueue), new("plant") })}, api.ErrParameterRange("")},
+		{"an agent for mail", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.Protocol, s.Agent = ptr(api.ProtocolMail), new("plant") })}, api.ErrParameterRange("")},
+		{"no such dead-letter queue", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.DeadLetter = new("none") })}, api.ErrDeadLetterNotExist},
+		{"dead-letter queue has a policy", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.DeadLetter = new("source") })}, api.ErrDeadLetterNest},
+		{"dead-letter queue is transactional", &Subscribe{Topic: "tags", Name: "x", Settings: with(func(s *api.SubscriptionSettings) { s.DeadLetter = new("bank") })}, api.ErrDeadLetterParams},
 		{"another protocol", &SetSubscription{Topic: "tags", Name: "reader", Settings: toQueue("q")}, api.ErrProtocol},
-		{"endpoint taken away", &SetSubscription{Topic: "tags", Name: "reader", Settings: api.SubscriptionSettings{Endpoint: ptr("")}}, api.ErrEndpointFormat},
+		{"endpoint taken away", &SetSubscription{Topic: "tags", Name: "reader", Settings: api.SubscriptionSettings{Endpoint: new("")}}, api.ErrEndpointFormat},
 		{"topic of the subscription to set", &SetSubscription{Topic: "none", Name: "reader"}, api.ErrTopicNotExist},
 		{"no subscription to set", &SetSubscription{Topic: "tags", Name: "none"}, api.ErrSubscriptionNotExist},
 		{"subscription of another topic", &Unsubscribe{Topic: "keys", Name: "reader"}, api.ErrSubscriptionNotExist},
@@ -182,7 +182,7 @@ func TestTasksOfASubscription(t *testing.T) {
 	require.Nil(t, s.Apply(&CompleteTask{dead.Shards[0].ID, 1}, start).Err)
 	topic := createTopic(t, s, "news", api.TopicSettings{})
 	settings := toURL()
-	settings.Tags, settings.DeadLetter = ptr([]string{"a"}), ptr("dead")
+	settings.Tags, settings.DeadLetter = new([]string{"a"}), new("dead")
 	sub := subscribe(t, s, "news", "reader", settings)
 	shard := sub.ID.Shard()
 	only := func() Task {
@@ -211,10 +211,10 @@ func TestTasksOfASubscription(t *testing.T) {
 		Subscriber: &api.Subscriber{Topic: topic.ID.Shard(), Filter: api.FilterTags, Tags: []string{"a"}},
 	}, specOf(s.Table(), open))
 	done(1)
-	require.Equal(t, uint64(2), set(api.SubscriptionSettings{Endpoint: ptr("http://other"), Paused: ptr(true)}).Version)
+	require.Equal(t, uint64(2), set(api.SubscriptionSettings{Endpoint: new("http://other"), Paused: new(true)}).Version)
 	require.Empty(t, s.Table().Tasks(), "the shard does not care where its messages go")
 
-	require.Empty(t, set(api.SubscriptionSettings{Tags: ptr([]string{})}).Tags)
+	require.Empty(t, set(api.SubscriptionSettings{Tags: new([]string{})}).Tags)
 	require.Equal(t, SetShard, only().Kind)
 	require.Empty(t, specOf(s.Table(), only()).Subscriber.Tags)
 	done(2)
@@ -225,9 +225,9 @@ func TestTasksOfASubscription(t *testing.T) {
 	require.Equal(t, 4, specOf(s.Table(), only()).Attributes.DeadLetter.MaxReceiveCount)
 	done(4)
 
-	require.Nil(t, s.Apply(&SetTopic{owner, "news", api.TopicSettings{MaxMsgSize: ptr(int64(2048))}}, start+2).Err)
+	require.Nil(t, s.Apply(&SetTopic{owner, "news", api.TopicSettings{MaxMsgSize: new(int64(2048))}}, start+2).Err)
 	require.Empty(t, s.Table().Tasks())
-	r := s.Apply(&SetTopic{owner, "news", api.TopicSettings{MsgRetentionSeconds: ptr(int64(60))}}, start+3)
+	r := s.Apply(&SetTopic{owner, "news", api.TopicSettings{MsgRetentionSeconds: new(int64(60))}}, start+3)
 	require.Equal(t, uint64(3), r.Topic.Version)
 	require.Equal(t, time.Minute, specOf(s.Table(), only()).Attributes.DeadLetter.MaxTimeToLive, "retention is that of the topic")
 	require.Equal(t, time.Minute+24*time.Hour, specOf(s.Table(), only()).Attributes.MsgRetention, "and a day more to reach the dead-letter queue")
@@ -235,10 +235,10 @@ func TestTasksOfASubscription(t *testing.T) {
 	require.Equal(t, time.UnixMilli(start+1).UTC(), s.Table().SubscriptionByShard(shard).Modified)
 	done(5)
 
-	byHeader := api.SubscriptionSettings{Headers: ptr([]string{"tenant=north"})}
+	byHeader := api.SubscriptionSettings{Headers: new([]string{"tenant=north"})}
 	require.Equal(t, api.ErrUpgradePending, s.Apply(&SetSubscription{owner, "news", "reader", byHeader}, start+4).Err, "release 0.1.0 could not read it")
 	require.Nil(t, s.Apply(&RaiseLevel{featureHeaders}, start+4).Err)
-	require.Equal(t, api.ErrHeaderFilter, s.Apply(&SetSubscription{owner, "news", "reader", api.SubscriptionSettings{Headers: ptr([]string{"="})}}, start+4).Err)
+	require.Equal(t, api.ErrHeaderFilter, s.Apply(&SetSubscription{owner, "news", "reader", api.SubscriptionSettings{Headers: new([]string{"="})}}, start+4).Err)
 	set(byHeader)
 	require.Equal(t, *byHeader.Headers, specOf(s.Table(), only()).Subscriber.Headers)
 	snapshot, err := DecodeState(s.Encode())
@@ -280,7 +280,7 @@ func TestDeadLetterQueuesOfSubscriptions(t *testing.T) {
 	create(t, s, "dead2", api.QueueSettings{})
 	createTopic(t, s, "news", api.TopicSettings{})
 	settings := toURL()
-	settings.DeadLetter = ptr("DEAD")
+	settings.DeadLetter = new("DEAD")
 	for i := range 8 {
 		subscribe(t, s, "news", fmt.Sprint("s", i), settings) // more than the limit for queues that share a dead-letter queue
 	}
@@ -290,17 +290,17 @@ func TestDeadLetterQueuesOfSubscriptions(t *testing.T) {
 	}
 	refused(&DeleteQueue{Owner: owner, Name: "dead"}, api.ErrDeadLetterInUse)
 	refused(&SetQueue{owner, "dead", deadLetter("dead2")}, api.ErrDeadLetterNest)
-	refused(&SetQueue{owner, "dead", api.QueueSettings{Transaction: ptr(true)}}, api.ErrNotAllowed)
+	refused(&SetQueue{owner, "dead", api.QueueSettings{Transaction: new(true)}}, api.ErrNotAllowed)
 	create(t, s, "source", deadLetter("dead"))
 	require.Nil(t, s.Apply(&DeleteQueue{Owner: owner, Name: "source"}, start).Err)
 	for i := range 7 {
 		require.Nil(t, s.Apply(&Unsubscribe{Owner: owner, Topic: "news", Name: fmt.Sprint("s", i)}, start).Err)
 	}
 	refused(&DeleteQueue{Owner: owner, Name: "dead"}, api.ErrDeadLetterInUse)
-	require.Nil(t, s.Apply(&SetSubscription{owner, "news", "s7", api.SubscriptionSettings{DeadLetter: ptr("dead2")}}, start).Err)
+	require.Nil(t, s.Apply(&SetSubscription{owner, "news", "s7", api.SubscriptionSettings{DeadLetter: new("dead2")}}, start).Err)
 	require.Nil(t, s.Apply(&DeleteQueue{Owner: owner, Name: "dead"}, start).Err)
 	refused(&DeleteQueue{Owner: owner, Name: "dead2"}, api.ErrDeadLetterInUse)
-	require.Nil(t, s.Apply(&SetSubscription{owner, "news", "s7", api.SubscriptionSettings{DeadLetter: ptr("")}}, start).Err)
+	require.Nil(t, s.Apply(&SetSubscription{owner, "news", "s7", api.SubscriptionSettings{DeadLetter: new("")}}, start).Err)
 	require.Nil(t, s.Apply(&DeleteQueue{Owner: owner, Name: "dead2"}, start).Err)
 }
 

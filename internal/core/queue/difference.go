@@ -116,7 +116,7 @@ func (s *Shard) undeleted() (lanes []laneState) {
 
 func (s *Shard) handledRuns() (list []handled) {
 	s.flights.each(func(f *flight) {
-		list = append(list, handled{run: run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first}, counter: f.counter})
+		list = append(list, handled{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first, counter: f.counter})
 	})
 	s.returned.each(func(r run) { list = append(list, handled{run: r}) })
 	for r := range s.transfers.all {

@@ -14,19 +14,19 @@ func TestRenumberingBeginsAtTheFirstDeadLetterAndKeepsTheOrder(t *testing.T) {
 	s.Arrive(0, 7)
 	s.main.addLive(0, 7)
 	s.main.cursor = 7
-	s.addToTransferList(transferRun{run: run{seq: 1, n: 3}, to: jobTarget})
-	s.addToTransferList(transferRun{run: run{seq: 4, n: 2}, givenUp: true, why: "malformed"})
-	s.addToTransferList(transferRun{run: run{seq: 6, n: 1}, to: jobTarget})
+	s.addToTransferList(transferRun{seq: 1, n: 3, to: jobTarget})
+	s.addToTransferList(transferRun{seq: 4, n: 2, givenUp: true, why: "malformed"})
+	s.addToTransferList(transferRun{seq: 6, n: 1, to: jobTarget})
 	s.deadLetter(run{seq: 0, n: 1})
 
 	s.AdvanceToEpochBase(base)
 	s.RenumberDeadLetters()
 
 	require.Equal(t, &transferList{n: 7, next: base + 4, runs: []transferRun{
-		{number: 0, run: run{seq: 1, n: 3}, to: jobTarget},
-		{number: base, run: run{seq: 4, n: 2}, givenUp: true, why: "malformed"},
-		{number: base + 2, run: run{seq: 6, n: 1}, to: jobTarget},
-		{number: base + 3, run: run{seq: 0, n: 1}},
+		{number: 0, seq: 1, n: 3, to: jobTarget},
+		{number: base, seq: 4, n: 2, givenUp: true, why: "malformed"},
+		{number: base + 2, seq: 6, n: 1, to: jobTarget},
+		{number: base + 3, seq: 0, n: 1},
 	}}, s.transfers)
 	s.Forget(base - 1) // the job's target has received higher numbers from the old site
 	require.EqualValues(t, 4, s.TransferCount())

@@ -25,7 +25,7 @@ func TestFailedSetAgreesWithAnArray(t *testing.T) {
 		}
 	}
 	for range 2000 {
-		r := failedRun{run: run{lane: random.Int64N(lanes), seq: random.Uint64N(300), n: 1 + random.Uint64N(300)>>random.IntN(6)}}
+		r := failedRun{lane: random.Int64N(lanes), seq: random.Uint64N(300), n: 1 + random.Uint64N(300)>>random.IntN(6)}
 		if set.n == 0 || random.IntN(3) > 0 {
 			r.reason = api.DiscardUndeliverable + api.Removal(random.IntN(3))
 			set.add(r)

@@ -88,7 +88,7 @@ func (s *Shard) readGroups(r *codec.Reader, inPlace bool) {
 	if gs.sharedBits > maxSharedBits {
 		r.Fail()
 	}
-	g := group{lane: lane{id: api.FirstGroupLane}}
+	g := group{id: api.FirstGroupLane}
 	for gs.table.n < n {
 		count, first := min(n-gs.table.n, groupsPerPage), int64(0)
 		page := &groupPage{decode: pageDecoder(*r, g, count)}
@@ -113,7 +113,7 @@ func (s *Shard) readGroups(r *codec.Reader, inPlace bool) {
 // readGroup replaces g with the group that follows it.
 func readGroup(r *codec.Reader, g *group) {
 	since := g.since
-	*g = group{lane: lane{id: g.id + int64(r.UpTo(maxPosition))}}
+	*g = group{id: g.id + int64(r.UpTo(maxPosition))}
 	g.low = firstPosition(g.id) + r.Uvarint()
 	readAboveLow(r, &g.lane)
 	g.key, g.since, g.turn = api.GroupKey(r.Uint64()), since+r.Varint(), r.Uvarint()
@@ -124,7 +124,7 @@ func readGroup(r *codec.Reader, g *group) {
 func pageDecoder(r codec.Reader, previous group, n int) func([]groupRecord) []groupRecord {
 	id, since := previous.id, previous.since
 	return func(list []groupRecord) []groupRecord {
-		r, g := r, group{lane: lane{id: id}, since: since}
+		r, g := r, group{id: id, since: since}
 		for range n {
 			readGroup(&r, &g)
 			record, _ := g.pack()

@@ -230,8 +230,8 @@ func (s *Shard) markGroup(lane int64) {
 
 func (r *groupRecord) unpack() group {
 	return group{
-		lane: lane{id: r.lane, low: r.floor, floor: r.floor, age: r.floor, cursor: r.cursor, tail: r.tail},
-		key:  r.key, since: r.since, turn: r.turn, rank: r.turn,
+		id: r.lane, low: r.floor, floor: r.floor, age: r.floor, cursor: r.cursor, tail: r.tail,
+		key: r.key, since: r.since, turn: r.turn, rank: r.turn,
 	}
 }
 

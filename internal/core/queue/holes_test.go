@@ -45,7 +45,7 @@ func TestAddsHolesPredictsTheStep(t *testing.T) {
 			var step []command.Picked
 			for seq := range uint64(n) {
 				if inSet(leaving)(seq) {
-					step = append(step, command.Picked{LaneSeq: command.LaneSeq{Seq: seq}, N: 1})
+					step = append(step, command.Picked{Seq: seq, N: 1})
 				}
 			}
 			before, predicted := len(s.main.skip().all().list), s.AddsHoles(step)

@@ -357,7 +357,7 @@ func (v *View) listed(add func(ViewRun)) {
 		}
 	}
 	v.flights.each(func(f *flight) {
-		s := ViewRun{LaneSeq: command.LaneSeq{Lane: f.lane, Seq: f.seq}, N: 1, State: api.StateLocked, Count: int(f.count), First: f.first, Until: f.deadline}
+		s := ViewRun{Lane: f.lane, Seq: f.seq, N: 1, State: api.StateLocked, Count: int(f.count), First: f.first, Until: f.deadline}
 		s.Retrying = f.deadline > v.now && !f.isHeld(v.now)
 		if f.deadline <= v.now {
 			r := f.afterLock()
@@ -428,7 +428,7 @@ func (w *viewPage) addReturned() {
 }
 
 func (r run) seen(state api.State) ViewRun {
-	return ViewRun{LaneSeq: command.LaneSeq{Lane: r.lane, Seq: r.seq}, N: r.n, State: state, Count: int(r.count), First: r.first}
+	return ViewRun{Lane: r.lane, Seq: r.seq, N: r.n, State: state, Count: int(r.count), First: r.first}
 }
 
 // unlisted adds the messages of a lane that are in no list: the pending messages, and the deleted ones that can be rewound. listed
@@ -471,7 +471,7 @@ func (w *viewPage) unlisted(l *lane, listed []ViewRun) []ViewRun {
 
 // endsBefore reports whether the page ends before the scan reaches a range of a lane.
 func (w *viewPage) endsBefore(lane int64, p span) bool {
-	run := ViewRun{LaneSeq: command.LaneSeq{Lane: lane, Seq: p.lo}, N: p.hi - p.lo}
+	run := ViewRun{Lane: lane, Seq: p.lo, N: p.hi - p.lo}
 	return w.end != nil && w.v.compare(*w.end, w.v.begin(&run)) <= 0
 }
 

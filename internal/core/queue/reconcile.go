@@ -77,5 +77,5 @@ func (s *Shard) PreparedMessage(id api.MsgID) (PreparedMessage, bool) {
 // Discard is like Pick for one span, but needs no job. It also deletes failed messages.
 func (s *Shard) Discard(p api.Span, to api.QueueID) uint64 {
 	failed := s.removeFailed(p, event.Discarded)
-	return failed + s.pick(command.Picked{To: to, LaneSeq: command.LaneSeq{Lane: p.Lane, Seq: p.Seq}, N: p.N})
+	return failed + s.pick(command.Picked{To: to, Lane: p.Lane, Seq: p.Seq, N: p.N})
 }

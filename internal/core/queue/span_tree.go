@@ -28,7 +28,7 @@ type spanNode struct {
 const spanFanout = 32
 
 func newLeaf(list []span) *spanNode {
-	node := &spanNode{spans: spans{list: list}, end: list[len(list)-1].hi, count: len(list)}
+	node := &spanNode{list: list, end: list[len(list)-1].hi, count: len(list)}
 	for _, p := range list {
 		node.n += p.hi - p.lo
 	}

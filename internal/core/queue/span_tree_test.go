@@ -61,7 +61,7 @@ func TestSpanTreeAgreesWithSpans(t *testing.T) {
 func take(s *Shard, to api.QueueID, lo, hi uint64, selects func(seq uint64) bool) {
 	for seq := lo; seq < hi; seq++ {
 		if selects(seq) {
-			s.pick(command.Picked{To: to, LaneSeq: command.LaneSeq{Seq: seq}, N: 1})
+			s.pick(command.Picked{To: to, Seq: seq, N: 1})
 			s.Forget(s.transfers.number())
 		}
 	}

@@ -49,7 +49,7 @@ func TestBindingKeys(t *testing.T) {
 	} {
 		b := bind(r.binding)
 		for i, keys := range []string{r.yes, r.no} {
-			for _, key := range strings.Fields(keys) {
+			for key := range strings.FieldsSeq(keys) {
 				key = strings.TrimPrefix(key, "-")
 				if b.match(key) != (i == 0) {
 					t.Errorf("binding key %q, routing key %q: %v", r.binding, key, i != 0)

@@ -229,9 +229,9 @@ func TestDisallowedEndpointsAreSkipped(t *testing.T) {
 func TestClusterResponsesAreValidated(t *testing.T) {
 	a := New(Config{Name: "plant", Logger: slog.New(slog.DiscardHandler)})
 	for _, s := range []client.AgentSubscription{
-		{ID: "7", Subscription: client.Subscription{Protocol: "http"}},
-		{ID: "subsc-00000002", Subscription: client.Subscription{Protocol: "queue"}},
-		{ID: "subsc-00000002", Subscription: client.Subscription{Protocol: "smoke"}},
+		{ID: "7", Protocol: "http"},
+		{ID: "subsc-00000002", Protocol: "queue"},
+		{ID: "subsc-00000002", Protocol: "smoke"},
 	} {
 		_, err := a.outlet(&s)
 		require.Error(t, err)

@@ -50,10 +50,12 @@ func (s *service) Subscriptions(ctx context.Context, known string) (*client.Agen
 	for _, l := range list {
 		p := &l.Subscription.Push
 		out.Version += l.Subscription.ID.String() + strconv.FormatBool(p.Paused) + l.Subscription.Endpoint
-		out.List = append(out.List, client.AgentSubscription{ID: l.Subscription.ID.String(), Name: l.Subscription.Name, Topic: l.Topic.Name, TopicOwner: l.Topic.Owner,
-			Subscription: client.Subscription{Protocol: string(l.Subscription.Protocol), Endpoint: l.Subscription.Endpoint,
-				NotifyStrategy: string(l.Subscription.Strategy), NotifyContentFormat: string(l.Subscription.Format),
-				Push: client.PushSettings{Rate: &p.Rate, Concurrency: &p.Concurrency, Ordered: &p.Ordered, Paused: &p.Paused, DeadLetter: &p.DeadLetterName}}})
+		out.List = append(out.List, client.AgentSubscription{
+			ID: l.Subscription.ID.String(), Name: l.Subscription.Name, Topic: l.Topic.Name, TopicOwner: l.Topic.Owner,
+			Protocol: string(l.Subscription.Protocol), Endpoint: l.Subscription.Endpoint,
+			NotifyStrategy: string(l.Subscription.Strategy), NotifyContentFormat: string(l.Subscription.Format),
+			Push: client.PushSettings{Rate: &p.Rate, Concurrency: &p.Concurrency, Ordered: &p.Ordered, Paused: &p.Paused, DeadLetter: &p.DeadLetterName},
+		})
 	}
 	out.Changed = out.Version != known
 	if !out.Changed {

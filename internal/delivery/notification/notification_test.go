@@ -71,7 +71,7 @@ func notify(t *testing.T, b *Builder, topic *api.Topic, s *api.Subscription, m *
 func TestNotification(t *testing.T) {
 	k, id := newKeys(t, "certificate"), api.MsgID(7).TopicUUID(0)
 	b := NewBuilder(Config{SigningKey: k.get, PublicURL: "https://public.example/"})
-	m := message("a <b>\n", api.MessageAttributes{SystemAttributes: api.SystemAttributes{Subject: "hello"}, Typed: []api.TypedAttribute{
+	m := message("a <b>\n", api.MessageAttributes{Subject: "hello", Typed: []api.TypedAttribute{
 		{Name: "b", Type: "Binary", Value: []byte{2, 3, 4}}, {Name: "n", Type: "Number", Value: []byte("1.0")},
 	}})
 	signed := "Message\na <b>\n\nMessageId\n" + id + "\nSubject\nhello\nTimestamp\n2026-01-01T00:00:00.120Z\nTopicArn\n" + topicARN + "\nType\nNotification\n"
@@ -149,7 +149,7 @@ func TestMessageIsSignedOnceForEachKey(t *testing.T) {
 
 func TestText(t *testing.T) {
 	const body = `{"default":"d", "sqs":"q", "https":"s", "http":null, "email":{"a":1}, "email-json":"j", "SMS":"x"}`
-	structured := message(body, api.MessageAttributes{SystemAttributes: api.SystemAttributes{Structure: api.JSONStructure}})
+	structured := message(body, api.MessageAttributes{Structure: api.JSONStructure})
 	for _, row := range []struct {
 		sub  api.Subscription
 		want string

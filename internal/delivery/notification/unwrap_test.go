@@ -10,7 +10,7 @@ import (
 
 func TestUnwrapRestoresThePublishedMessage(t *testing.T) {
 	const id = api.MsgID(77)
-	published := api.MessageAttributes{SystemAttributes: api.SystemAttributes{Subject: "s"}, MessageKeys: api.MessageKeys{GroupID: "g"}, Typed: []api.TypedAttribute{
+	published := api.MessageAttributes{Subject: "s", GroupID: "g", Typed: []api.TypedAttribute{
 		{Name: "a", Type: "Binary", Value: []byte{0, 1}}, {Name: "b", Type: "Number", Value: []byte("12")},
 	}}
 	kept := (&api.MessageAttributes{MessageKeys: published.MessageKeys}).Pack()

@@ -115,7 +115,7 @@ func addStage(b *command.Builder, list []seedMessage, has *Holdings) (rest []see
 				continue
 			}
 		}
-		c.Runs = append(c.Runs, command.Staged{LaneSeq: command.LaneSeq{Lane: one.key.Lane, Seq: one.seq}, N: 1, Sent: one.sent})
+		c.Runs = append(c.Runs, command.Staged{Lane: one.key.Lane, Seq: one.seq, N: 1, Sent: one.sent})
 	}
 	b.AddStored(command.Op{Shard: api.ShardID(shard), Call: &c}, messages)
 	return list

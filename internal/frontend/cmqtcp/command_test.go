@@ -49,7 +49,7 @@ func TestFailuresOfTheBackend(t *testing.T) {
 		r := newRig(t, nil)
 		c := r.login()
 		changeOneLock := ask(1, cmdChangeVisibility)
-		changeOneLock.ChangeVisibility = &pb.ChangeVisibility{QueueName: proto.String("jq"), VisibleTimeout: proto.Uint32(5), ReceiptHandleList: []uint64{1}}
+		changeOneLock.ChangeVisibility = &pb.ChangeVisibility{QueueName: new("jq"), VisibleTimeout: proto.Uint32(5), ReceiptHandleList: []uint64{1}}
 		for err, want := range map[error]map[*pb.CMQProto]*api.Error{
 			errors.New("disk on fire"): {sendTo(1, "jq", "a"): api.ErrSendFailed, batchSendTo(1, "jq", 0, "a"): api.ErrSendFailed,
 				receiveFrom(1, "jq", 3): api.ErrReceive, batchReceiveFrom(1, "jq", 3, 3): api.ErrReceive, batchReceiveFrom(2, "jq", 3, 0): api.ErrReceive,

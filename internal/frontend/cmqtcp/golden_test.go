@@ -134,7 +134,7 @@ func TestGoldenReceived(t *testing.T) {
 	b.message(head{seqno: 6, cmd: cmdReceive}, nil, &api.Message{ID: 1000000001, Handle: api.Handle(want.PullRsp.GetReceiptHandle()), Body: []byte("hello"),
 		Enqueued: time.Unix(1700000001, 0), NextVisible: time.Unix(1700000002, 0), FirstDequeue: time.Unix(1700000003, 999_000_000), DequeueCount: 4})
 	require.NoError(t, proto.Unmarshal(b.buf[headerSize:], &got))
-	want.Error = proto.String("")
+	want.Error = new("")
 	want.PullRsp.EnqueueTime, want.PullRsp.NextVisibleTime = proto.Int64(1700000001), proto.Int64(1700000002)
 	want.PullRsp.FirstDequeueTime, want.PullRsp.DequeueCount = proto.Int64(1700000003), proto.Int64(4)
 	require.True(t, proto.Equal(&want, &got), "%v", &got)

@@ -26,7 +26,7 @@ func decide(seqno int64, queue string, pairs ...uint64) *pb.CMQProto {
 	m := ask(seqno, cmdConfirm)
 	m.TransactionConfirm = &pb.TransactionConfirm{QueueName: &queue}
 	for i := 0; i < len(pairs); i += 2 {
-		m.TransactionConfirm.Item = append(m.TransactionConfirm.Item, &pb.TransactionConfirmItem{MsgId: &pairs[i], State: proto.Int32(int32(pairs[i+1]))})
+		m.TransactionConfirm.Item = append(m.TransactionConfirm.Item, &pb.TransactionConfirmItem{MsgId: &pairs[i], State: new(int32(pairs[i+1]))})
 	}
 	return m
 }

@@ -199,7 +199,7 @@ func FuzzBatchDelete(f *testing.F) {
 }
 
 func FuzzChangeVisibility(f *testing.F) {
-	addSeeds(f, &pb.ChangeVisibility{QueueName: proto.String("jq"), ReceiptHandleList: []uint64{1, 1 << 63, 0}, VisibleTimeout: proto.Uint32(1 << 31), Uncounted: proto.Bool(true)})
+	addSeeds(f, &pb.ChangeVisibility{QueueName: new("jq"), ReceiptHandleList: []uint64{1, 1 << 63, 0}, VisibleTimeout: proto.Uint32(1 << 31), Uncounted: new(true)})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		v := new(visibilityView)
 		agree(t, data, new(pb.ChangeVisibility), v, func() bool { return !v.hasQueue || !v.hasLock },
@@ -211,7 +211,7 @@ func FuzzChangeVisibility(f *testing.F) {
 }
 
 func FuzzDeadLetter(f *testing.F) {
-	addSeeds(f, &pb.DeadLetter{QueueName: proto.String("jq"), ReceiptHandleList: []uint64{1, 1 << 63, 0}, Error: proto.String("no sku")})
+	addSeeds(f, &pb.DeadLetter{QueueName: new("jq"), ReceiptHandleList: []uint64{1, 1 << 63, 0}, Error: new("no sku")})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		v := new(deadLetterView)
 		agree(t, data, new(pb.DeadLetter), v, func() bool { return !v.hasQueue },
@@ -236,7 +236,7 @@ func FuzzStopWaiting(f *testing.F) {
 func (v *sessionView) partial() bool { return v.given && (!v.hasID || !v.hasEpoch || !v.hasNumber) }
 
 func FuzzOpenSession(f *testing.F) {
-	addSeeds(f, &pb.OpenSession{QueueName: proto.String("jq"), SessionId: proto.Uint64(1 << 63)})
+	addSeeds(f, &pb.OpenSession{QueueName: new("jq"), SessionId: proto.Uint64(1 << 63)})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		v := new(openView)
 		agree(t, data, new(pb.OpenSession), v, func() bool { return !v.hasQueue || !v.hasID },
@@ -257,7 +257,7 @@ func FuzzSession(f *testing.F) {
 }
 
 func FuzzPublish(f *testing.F) {
-	addSeeds(f, &pb.PublishMsg{TopicName: proto.String("jt"), MsgBody: []byte("x"), MsgTags: []string{"a", ""}, MsgHeaders: []string{"{}"}, RoutingKey: proto.String("a.b")})
+	addSeeds(f, &pb.PublishMsg{TopicName: new("jt"), MsgBody: []byte("x"), MsgTags: []string{"a", ""}, MsgHeaders: []string{"{}"}, RoutingKey: new("a.b")})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		v := new(publishView)
 		agree(t, data, new(pb.PublishMsg), v, func() bool { return !v.hasTopic || len(v.bodies) == 0 },
@@ -271,7 +271,7 @@ func FuzzPublish(f *testing.F) {
 }
 
 func FuzzBatchPublish(f *testing.F) {
-	addSeeds(f, &pb.BatchPublishMsg{TopicName: proto.String("jt"), MsgBody: [][]byte{[]byte("x"), nil}, MsgTags: []string{"a", ""}, MsgHeaders: []string{"{}"}, RoutingKey: proto.String("a.b")})
+	addSeeds(f, &pb.BatchPublishMsg{TopicName: new("jt"), MsgBody: [][]byte{[]byte("x"), nil}, MsgTags: []string{"a", ""}, MsgHeaders: []string{"{}"}, RoutingKey: new("a.b")})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		v := &publishView{batch: true}
 		agree(t, data, new(pb.BatchPublishMsg), v, func() bool { return !v.hasTopic },
@@ -288,7 +288,7 @@ func FuzzConfirm(f *testing.F) {
 	item := func(id uint64, state int32) *pb.TransactionConfirmItem {
 		return &pb.TransactionConfirmItem{MsgId: &id, State: &state}
 	}
-	addSeeds(f, &pb.TransactionConfirm{QueueName: proto.String("jtx"), Item: []*pb.TransactionConfirmItem{item(1, 1), item(1<<63, -2)}})
+	addSeeds(f, &pb.TransactionConfirm{QueueName: new("jtx"), Item: []*pb.TransactionConfirmItem{item(1, 1), item(1<<63, -2)}})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		v := new(confirmView)
 		agree(t, data, new(pb.TransactionConfirm), v, func() bool { return !v.hasQueue },

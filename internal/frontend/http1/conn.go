@@ -56,7 +56,7 @@ func (c *Conn) releaseState() {
 	c.releaseBuffer()
 	d := c.connState
 	c.connState = nil
-	*d = connState{input: input{host: d.host, path: d.path}, output: output{out: d.out[:0]}, pipeline: d.pipeline[:0]}
+	*d = connState{host: d.host, path: d.path, out: d.out[:0], pipeline: d.pipeline[:0]}
 	connStates.Put(d)
 }
 

@@ -85,8 +85,8 @@ func checkKey(parameter string, value *string) error {
 func (in *messageInput) addTo(publish *api.Publish, c call) {
 	stored := api.MessageAttributes{
 		Typed: awscall.TypedAttributes(in.Attributes), Sender: c.Caller.Principal.User(),
-		SystemAttributes: api.SystemAttributes{Subject: orEmpty(in.Subject), TraceHeader: c.TraceHeader()},
-		MessageKeys:      api.MessageKeys{GroupID: orEmpty(in.GroupID), DedupID: orEmpty(in.DeduplicationID)},
+		Subject: orEmpty(in.Subject), TraceHeader: c.TraceHeader(),
+		GroupID: orEmpty(in.GroupID), DedupID: orEmpty(in.DeduplicationID),
 	}
 	stored.Copy = api.SharedCopy
 	if in.Structure == api.JSONStructure {

@@ -59,11 +59,12 @@ func scanTables(client, server netip.AddrPort) (Owner, error) {
 // endpoint formats an address as the socket tables do, with a leading space: 32-bit words in the machine's byte order, then the
 // port.
 func endpoint(ip []byte, port uint16) string {
-	text := " "
+	var text strings.Builder
+	text.WriteString(" ")
 	for word := range slices.Chunk(ip, 4) {
-		text += fmt.Sprintf("%08X", binary.NativeEndian.Uint32(word))
+		text.WriteString(fmt.Sprintf("%08X", binary.NativeEndian.Uint32(word)))
 	}
-	return text + fmt.Sprintf(":%04X", port)
+	return text.String() + fmt.Sprintf(":%04X", port)
 }
 
 // scanTable finds the socket with these local and remote endpoints. A line of a table has the columns

@@ -48,7 +48,7 @@ func FuzzParameters(f *testing.F) {
 
 // FuzzStoredAttributes checks that any stored attributes can be read, and that CMQ clients get valid JSON for them.
 func FuzzStoredAttributes(f *testing.F) {
-	seed := api.MessageAttributes{Typed: []api.TypedAttribute{{Name: "a", Type: "String", Value: []byte("b")}}, Sender: "1", MessageKeys: api.MessageKeys{GroupID: "g"}}
+	seed := api.MessageAttributes{Typed: []api.TypedAttribute{{Name: "a", Type: "String", Value: []byte("b")}}, Sender: "1", GroupID: "g"}
 	marker := seed.Pack().Bytes()[0]
 	f.Add(seed.Pack().Bytes()[1:])
 	f.Fuzz(func(t *testing.T, entries []byte) {

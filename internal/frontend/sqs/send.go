@@ -80,7 +80,7 @@ func (in *messageInput) validate(c call, q *queue) (*message, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &message{Content: api.Content{Body: in.MessageBody.Bytes(), MessageAttributes: in.attributes(c, keys)}}
+	m := &message{Body: in.MessageBody.Bytes(), MessageAttributes: in.attributes(c, keys)}
 	m.result = sendResult{
 		MD5OfMessageBody: md5Hex(m.Body), MD5OfMessageAttributes: in.MessageAttributes.digest(), MD5OfMessageSystemAttributes: in.MessageSystemAttributes.digest(),
 	}

@@ -65,9 +65,7 @@ func (c *Config) Files() (files []File) {
 // StartInputs returns the parts of a valid configuration that can still make a start fail.
 func (c *Config) StartInputs() restart.Inputs {
 	return restart.Inputs{
-		Identity: restart.Identity{
-			Node: api.NodeID(c.Node.ID), Cluster: c.Cluster.Name, SiteNumber: c.Site.Number, DataDir: c.DataDir,
-		},
+		Node: api.NodeID(c.Node.ID), Cluster: c.Cluster.Name, SiteNumber: c.Site.Number, DataDir: c.DataDir,
 		StorageKeys: c.Storage.KeySource(),
 		SecretFile:  c.Cluster.SecretFile,
 		Certificate: peerauth.Files{Cert: c.Peer.CertFile, Key: c.Peer.KeyFile, CA: c.Peer.CAFile},

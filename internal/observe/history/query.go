@@ -46,7 +46,7 @@ func (s *Store) Query(wanted []QuerySubject, from, to, now time.Time, points int
 	defer s.mu.RUnlock()
 	g := gridOf(max(0, from.Unix(), now.Add(-api.HistoryKept).Unix()), min(to.Unix(), now.Unix()), now.Unix(), points)
 	h := &api.History{From: time.Unix(g.from, 0).UTC(), StepSeconds: g.step, Oldest: s.oldestLocked(now), Series: []api.Series{}}
-	q := query{reader: reader{store: s}}
+	q := query{store: s}
 	defer q.close()
 	for _, w := range wanted {
 		q.keys = append(q.keys, w.Key)

@@ -13,16 +13,16 @@ import (
 
 func TestOldAlarmsHideNoNewAlarm(t *testing.T) {
 	onQueue := func(rule, account, name string) api.Alarm {
-		return api.Alarm{Rule: rule, Subject: api.Subject{Scope: api.ScopeQueue, Account: account, Name: name}}
+		return api.Alarm{Rule: rule, Scope: api.ScopeQueue, Account: account, Name: name}
 	}
 	silenced := onQueue("old-messages", api.FirstAccount, "silenced")
 	silenced.Silenced = true
 	alarms := []api.Alarm{
 		onQueue("old-messages", "7", "orders"),
 		silenced,
-		{Rule: "old-messages", Subject: api.Subject{Scope: api.ScopeSubscription, Account: api.FirstAccount, Name: "news/mail"}},
-		{Rule: "replica-missing", Subject: api.Subject{Scope: api.ScopeNode, Name: "2"}},
-		{Rule: "set-lost", Metric: api.MetricLeaderless, Subject: api.Subject{Scope: api.ScopeCluster, Name: "set 12 (no queues)"}},
+		{Rule: "old-messages", Scope: api.ScopeSubscription, Account: api.FirstAccount, Name: "news/mail"},
+		{Rule: "replica-missing", Scope: api.ScopeNode, Name: "2"},
+		{Rule: "set-lost", Metric: api.MetricLeaderless, Scope: api.ScopeCluster, Name: "set 12 (no queues)"},
 	}
 	want := map[string]float64{ // by rule, subject, account, queue, topic, subscription and set
 		`old-messages ["queue orders of account 7" "7" "orders" "" "" ""]`: 1,

@@ -33,7 +33,7 @@ func measureRefusals(table *meta.Table, reports map[api.NodeID]*Report) (list []
 	for _, cause := range slices.Sorted(maps.Keys(longest)) {
 		row := new(history.Row)
 		row.Values[api.MetricRefusing] = longest[cause].Seconds()
-		list = append(list, alarm.Measurement{Subject: api.Subject{Scope: api.ScopeCluster, Name: cause}, Row: row})
+		list = append(list, alarm.Measurement{Scope: api.ScopeCluster, Name: cause, Row: row})
 	}
 	return list
 }

@@ -59,7 +59,7 @@ func sampleOf(
 	s.row(history.ClusterKey).Values[api.MetricBackupAge] = table.Backups().RegularAge(now).Seconds()
 	s.addBacklogs()
 	s.addAccounts(now, keys.update(table, now))
-	s.list = append(s.list, alarm.Measurement{Subject: api.Subject{Scope: api.ScopeCluster}, Row: s.row(history.ClusterKey)})
+	s.list = append(s.list, alarm.Measurement{Scope: api.ScopeCluster, Row: s.row(history.ClusterKey)})
 	return s
 }
 
@@ -153,7 +153,7 @@ func (s *sampler) addNodes(reports map[api.NodeID]*Report, isDown func(api.NodeI
 			}
 		}
 		addUp(s.row(history.ClusterKey), &history.Row{Unknown: row.Unknown & presence, Values: row.Values})
-		s.list = append(s.list, alarm.Measurement{Subject: api.Subject{Scope: api.ScopeNode, Name: strconv.Itoa(int(node.ID))}, Row: row})
+		s.list = append(s.list, alarm.Measurement{Scope: api.ScopeNode, Name: strconv.Itoa(int(node.ID)), Row: row})
 	}
 }
 
@@ -267,7 +267,7 @@ func (s *sampler) addAccounts(now time.Time, keyExpiries map[string]time.Time) {
 	s.row(history.AccountKey(api.Operators)).Unknown = messageMetrics
 	for _, number := range numbers {
 		row := cmp.Or(s.rows[history.AccountKey(number)], s.idle)
-		s.list = append(s.list, alarm.Measurement{Subject: api.Subject{Scope: api.ScopeAccount, Account: number}, Row: row})
+		s.list = append(s.list, alarm.Measurement{Scope: api.ScopeAccount, Account: number, Row: row})
 	}
 }
 

@@ -23,7 +23,7 @@ func TestTraceOfACopyFollowsItThroughSharedQueues(t *testing.T) {
 		{event.Picked, 5, 6, 0}, {event.Kept, 5, 0, 0}, {event.Picked, 5, 6, 1}, {event.Picked, 5, 6, 0},
 		{event.Arrived, 6, 5, 0}, {event.Arrived, 6, 5, 1}, {event.Deleted, 6, 0, 0},
 	} {
-		found.Events = append(found.Events, MessageEvent{Event: event.Event{Kind: e.kind, Shard: e.at.Shard(0), Other: e.other.Shard(0), Seq: e.seq, N: 1}})
+		found.Events = append(found.Events, MessageEvent{Kind: e.kind, Shard: e.at.Shard(0), Other: e.other.Shard(0), Seq: e.seq, N: 1})
 	}
 	for origin, want := range map[api.QueueID]string{
 		3: " 1:published 3:arrived 3:died 5:arrived 5:moved 5:kept 5:moved 6:arrived",

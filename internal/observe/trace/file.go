@@ -92,7 +92,7 @@ func parse(data []byte) (*draft, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &draft{Span: Span{To: f.last}, until: f.until, blocks: data[:f.table:f.table]}
+	d := &draft{To: f.last, until: f.until, blocks: data[:f.table:f.table]}
 	for at := int64(0); at < f.table && f.err == nil; {
 		at += 4 + int64(len(f.block(uint32(at)))) + checkSize
 	}

@@ -98,7 +98,7 @@ func Open(cfg Config) *Index {
 
 // adopt appends an existing file to the parts.
 func (x *Index) adopt(from uint64) {
-	p := part{Span: Span{From: from}}
+	p := part{From: from}
 	err := x.withFile(from, func(f *file) error {
 		p.To, p.until, p.size = f.last, f.until, f.end+trailerSize
 		if p.To <= from {

@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/test/golden"
 )
 
@@ -34,7 +33,7 @@ func TestManifestIsReadAsItWasWritten(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	blob := Blob{{Name: "set-001/x", Size: 7, Sum: 9}}
 	m := &Manifest{Format: format, Cluster: "c", ID: 1, Stamp: 2, Level: 2, Began: at, Ended: at, Sets: []Set{{
-		ID: 1, Index: 3, Term: 4, End: 5, Snapshot: blob, Refs: []Refs{{File: msgindex.File{Name: "refs", Size: 7, CRC: 9}, Blob: blob}}, Log: blob,
+		ID: 1, Index: 3, Term: 4, End: 5, Snapshot: blob, Refs: []Refs{{Name: "refs", Size: 7, CRC: 9, Blob: blob}}, Log: blob,
 		Messages: []MessageRange{{Lo: 1, Hi: 4, Blob: blob}},
 	}}}
 	place := Dir(t.TempDir())

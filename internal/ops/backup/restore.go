@@ -27,7 +27,6 @@ import (
 	"github.com/opencmq/cmq/internal/store/encryption"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
-	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
 
 // Target describes the node whose data directory Restore creates.
@@ -250,7 +249,7 @@ func restoreSet(ctx context.Context, from Destination, to Target, m *Manifest, s
 // newSetRestore returns the empty state machine of a set, and the options for its store.
 func newSetRestore(from Destination, to Target, m *Manifest, s *Set) (*setRestore, store.Options) {
 	dir := datadir.SetDir(to.Dir, s.ID)
-	opt := store.Options{Options: segment.Options{Cluster: uint64(m.Stamp), Set: uint16(s.ID), Replica: uint64(to.Node), SegmentSize: segmentBytes}, SingleReplica: true}
+	opt := store.Options{Cluster: uint64(m.Stamp), Set: uint16(s.ID), Replica: uint64(to.Node), SegmentSize: segmentBytes, SingleReplica: true}
 	r := &setRestore{from: from, set: s}
 	if s.ID == api.ControllerSet {
 		r.metadataCache = controller.NewMetadataCache()
@@ -277,7 +276,7 @@ func unpack(ctx context.Context, from Destination, to Target, m *Manifest, s *Se
 	if err != nil {
 		return nil, err
 	}
-	r.store, err = store.Create(to.FS, dir, opt, store.Snapshot{Snapshot: snapshotfile.Snapshot{Index: 1, Term: 1, ConfState: r.conf}})
+	r.store, err = store.Create(to.FS, dir, opt, store.Snapshot{Index: 1, Term: 1, ConfState: r.conf})
 	if err != nil {
 		return nil, err
 	}
@@ -344,7 +343,7 @@ func (r *setRestore) restoreSnapshot(ctx context.Context) error {
 			return err
 		}
 	}
-	snapshot := store.Snapshot{Snapshot: snapshotfile.Snapshot{Index: r.set.Index, Term: r.set.Term, ConfState: r.conf, Parts: [][]byte{data}}, Refs: files}
+	snapshot := store.Snapshot{Index: r.set.Index, Term: r.set.Term, ConfState: r.conf, Parts: [][]byte{data}, Refs: files}
 	if err := staging.Finish(snapshot, segment.HardState{Term: r.set.Term, Commit: r.set.Index}); err != nil {
 		return err
 	}

@@ -265,7 +265,7 @@ func (a *replicaClient) list(ctx context.Context, s *Set, name string) (list []b
 // logEnd returns the index of the set's last entry, at this moment or a later one, and the leader's term. For hold, see
 // api.AskReplica.HoldTransfers.
 func (a *replicaClient) logEnd(ctx context.Context, id api.SetID, hold time.Duration) (index, term uint64, err error) {
-	end, _, err := a.ask(ctx, id, request{Request: fetch.Request{Kind: fetch.LogEnd}, hold: hold})
+	end, _, err := a.ask(ctx, id, request{Kind: fetch.LogEnd, hold: hold})
 	if err != nil {
 		return 0, 0, err
 	}

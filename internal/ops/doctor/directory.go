@@ -81,8 +81,7 @@ func (c *directoryCheck) owner() string {
 // identity checks the directory's identity file, and reports files that do not belong to a node.
 func (c *directoryCheck) identity() {
 	n := c.node
-	var tooNew *datadir.TooNewError
-	if errors.As(n.IdentityErr, &tooNew) {
+	if tooNew, ok := errors.AsType[*datadir.TooNewError](n.IdentityErr); ok {
 		c.r.add(Finding{Error, n.Dir, fmt.Sprintf("the data has feature level %d, which this version of cmq does not support", tooNew.Level),
 			"The data is not damaged. A newer version of cmq wrote it, and an older version cannot open it.",
 			fmt.Sprintf("Use cmq %s or newer for this directory, also to run cmq doctor.", tooNew.Release)})

@@ -383,7 +383,8 @@ func requireOneFinding(t *testing.T, list []Finding, level Level, what, means st
 	requireSafeAdvice(t, list[0])
 }
 
-func ptr(n int64) *int64 { return &n }
+//go:fix inline
+func ptr(n int64) *int64 { return new(n) }
 
 // healthyState returns the state of a healthy node in a cluster of three.
 func healthyState() *adminapi.State {

@@ -132,9 +132,9 @@ func (s *Set) fixSingleReplica() {
 }
 
 func (s *Set) options() store.Options {
-	opt := store.Options{Options: segment.Options{
+	opt := store.Options{
 		Cluster: s.Owner.Cluster, Set: s.Owner.Set, Replica: s.Owner.Replica, CacheBytes: 1 << 20,
-	}}
+	}
 	if s.isData() {
 		opt.Message, opt.Usable = engine.StoredMessage, engine.UsableEntry
 	}

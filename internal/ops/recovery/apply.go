@@ -17,7 +17,6 @@ import (
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/datadir"
 	"github.com/opencmq/cmq/internal/store/msgindex"
-	"github.com/opencmq/cmq/internal/store/segment"
 )
 
 // Apply carries out the plan. After an error, or a crash at any moment, call Survey again with the same Request and apply the new
@@ -191,7 +190,7 @@ const firstSegmentBytes = 1 << 20
 // options returns the store options for a replica that has no other replicas to repair it.
 func options(n *inspect.Node, id api.SetID) store.Options {
 	opt := store.Options{
-		Options:       segment.Options{Cluster: uint64(n.Identity.Stamp), Set: uint16(id), Replica: uint64(n.Identity.Node), SegmentSize: firstSegmentBytes},
+		Cluster: uint64(n.Identity.Stamp), Set: uint16(id), Replica: uint64(n.Identity.Node), SegmentSize: firstSegmentBytes,
 		SingleReplica: true,
 	}
 	if id != api.ControllerSet {

@@ -24,7 +24,7 @@ func movingTable(t *testing.T, way api.RelocationMethod, stage api.RelocationSta
 	must(&meta.RaiseLevel{Level: api.Level2})
 	q := must(&meta.CreateQueue{Owner: "1", Name: "q", Shards: 1}).Queue
 	must(&meta.CompleteTask{Shard: q.Shards[0].ID, Version: q.Version})
-	must(&meta.Relocate{Subject: meta.Subject{Owner: "1", Name: "q"}, Epoch: 1, Way: way, Sets: []api.SetID{2}})
+	must(&meta.Relocate{Owner: "1", Name: "q", Epoch: 1, Way: way, Sets: []api.SetID{2}})
 	if stage != api.Begun {
 		must(&meta.ReportRelocation{Of: q.ID, Epoch: 2, Stage: stage})
 	}

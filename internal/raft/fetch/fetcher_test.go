@@ -79,7 +79,7 @@ func TestPeerSelection(t *testing.T) {
 				p.chatty[id] = true
 			}
 			p.f.Add(&Task{
-				Request: Request{Kind: Entries}, Preferred: 2, Candidates: row.from, MaxRounds: row.rounds,
+				Kind: Entries, Preferred: 2, Candidates: row.from, MaxRounds: row.rounds,
 				OnData: func(clock.Reading, api.NodeID, *Response) Outcome { end = "found"; return Complete },
 				OnGiveUp: func(_ clock.Reading, definitive bool) {
 					end = "missed"
@@ -106,7 +106,7 @@ func TestPeerSelection(t *testing.T) {
 func TestSilentPeerComesLast(t *testing.T) {
 	p := newPeers(map[api.NodeID]func(Request) *Response{1: respondWith(Found), 3: respondWith(Found)})
 	want := func() {
-		p.f.Add(&Task{Request: Request{Kind: Entries}, Preferred: 2, MaxRounds: 1, OnData: func(clock.Reading, api.NodeID, *Response) Outcome { return Complete }})
+		p.f.Add(&Task{Kind: Entries, Preferred: 2, MaxRounds: 1, OnData: func(clock.Reading, api.NodeID, *Response) Outcome { return Complete }})
 		p.run()
 	}
 	want()

@@ -15,7 +15,7 @@ const MaxRefs = 16 << 10
 // once at the end. Its parameter definitive is true if no other replica has the messages that are still missing. Otherwise
 // nothing is known about those messages.
 func NewMessagesTask(refs []store.Ref, done func(now clock.Reading, found []store.Message, missing []store.Ref, definitive bool)) *Task {
-	w := &Task{Request: Request{Kind: Messages, Refs: slices.Clone(refs)}, MaxRounds: 2}
+	w := &Task{Kind: Messages, Refs: slices.Clone(refs), MaxRounds: 2}
 	var found []store.Message
 	bytes := 0
 	w.OnData = func(now clock.Reading, _ api.NodeID, a *Response) Outcome {

@@ -71,7 +71,7 @@ func (p *Repair) requestLogEnd() {
 	var members *raftpb.ConfState
 	var intact []api.NodeID
 	p.task = p.replica.Fetcher.Add(&fetch.Task{
-		Request: fetch.Request{Kind: fetch.LogEnd}, MaxRounds: 1,
+		Kind: fetch.LogEnd, MaxRounds: 1,
 		OnData: func(_ clock.Reading, _ api.NodeID, a *fetch.Response) fetch.Outcome {
 			p.next = p.committed() + 1
 			end := endOf(a)
@@ -204,7 +204,7 @@ func (p *Repair) recoverTerm(now clock.Reading) {
 		return
 	}
 	p.task = p.replica.Fetcher.Add(&fetch.Task{
-		Request: fetch.Request{Kind: fetch.Status}, Candidates: silent, MaxRounds: 1,
+		Kind: fetch.Status, Candidates: silent, MaxRounds: 1,
 		OnData: func(_ clock.Reading, from api.NodeID, a *fetch.Response) fetch.Outcome {
 			p.voterTerms[from] = a.CurrentTerm
 			return fetch.Complete

@@ -179,7 +179,7 @@ func (p *Repair) fallBackToSnapshot(h segment.Hole) {
 // fetchEntries requests the entries of a hole from index lo on. If take returns false, the next peer is asked.
 func (p *Repair) fetchEntries(h segment.Hole, lo uint64, rounds int, take func([]segment.Entry) bool, missed func()) {
 	p.task = p.replica.Fetcher.Add(&fetch.Task{
-		Request: fetch.Request{Kind: fetch.Entries, Lo: lo, Hi: h.Hi, Anchor: h.AnchorIndex, AnchorTerm: h.AnchorTerm}, MaxRounds: rounds,
+		Kind: fetch.Entries, Lo: lo, Hi: h.Hi, Anchor: h.AnchorIndex, AnchorTerm: h.AnchorTerm, MaxRounds: rounds,
 		OnData: func(_ clock.Reading, _ api.NodeID, a *fetch.Response) fetch.Outcome {
 			if within(a.Entries, lo, h.Hi) && take(fetch.FromRaft(a.Entries)) {
 				return fetch.Complete

@@ -26,7 +26,7 @@ func (c *catchUp) step(r *Replica) {
 		*c = catchUp{done: true}
 	case c.target == 0 && !c.task.Open() && r.leader != 0 && r.appTerm == r.term: // until this term's first entry is applied, the leader may not be serving yet
 		c.task = r.fetcher.Add(&fetch.Task{
-			Request: fetch.Request{Kind: fetch.LogEnd}, Urgent: true, Preferred: r.leader,
+			Kind: fetch.LogEnd, Urgent: true, Preferred: r.leader,
 			OnData: func(_ Now, _ api.NodeID, a *fetch.Response) fetch.Outcome {
 				c.target = a.Commit
 				return fetch.Complete

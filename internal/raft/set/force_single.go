@@ -9,7 +9,6 @@ import (
 	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/segment"
-	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
 
 // Recoverable is a Machine that can continue from an older state.
@@ -37,7 +36,7 @@ func ForceSingleVoter(st *store.Store, m Recoverable, node api.NodeID, gap api.N
 	if err != nil {
 		return err
 	}
-	snapshot := store.Snapshot{Snapshot: snapshotfile.Snapshot{Index: index, Term: term, Time: m.Time(), ConfState: before.ConfState}}
+	snapshot := store.Snapshot{Index: index, Term: term, Time: m.Time(), ConfState: before.ConfState}
 	if err := takeSnapshot(m, &snapshot, st.SaveSnapshot); err != nil {
 		return err
 	}

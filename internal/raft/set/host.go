@@ -269,11 +269,9 @@ func (h *Host) dispatch(ctx context.Context, out Output) {
 	for _, j := range out.Jobs {
 		switch j.Class {
 		case Reader, Scrub:
-			h.done.Add(1)
-			go func() {
-				defer h.done.Done()
+			h.done.Go(func() {
 				h.finish(j)
-			}()
+			})
 		case Maintenance:
 			submitJob(ctx, h.maintenance, j)
 		case Disk:

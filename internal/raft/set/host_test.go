@@ -16,14 +16,13 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/segment"
 )
 
 func TestHostMakesSnapshotsAndChecksFilesInTheBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var h *Host
 		opt := store.Options{
-			Options: segment.Options{Cluster: 9, Set: 4, Replica: 1, SegmentSize: 16 << 10}, Message: wholeEntry,
+			Cluster: 9, Set: 4, Replica: 1, SegmentSize: 16 << 10, Message: wholeEntry,
 			Serial: func(f func() error) error { return h.Serial(f) },
 		}
 		st, err := store.Create(vfs.NewDisk(newRand()).Mount(), "set", opt, bootSnapshot(&raftpb.ConfState{Voters: []uint64{1}}))
@@ -60,7 +59,7 @@ func TestStoppingLeaderAsksAnother(t *testing.T) {
 		var mu sync.Mutex // guards crashed
 		for _, id := range []api.NodeID{1, 2, 3} {
 			opt := store.Options{
-				Options: segment.Options{Cluster: 9, Set: 4, Replica: uint64(id), SegmentSize: 16 << 10}, Message: wholeEntry,
+				Cluster: 9, Set: 4, Replica: uint64(id), SegmentSize: 16 << 10, Message: wholeEntry,
 				Serial: func(f func() error) error { return hosts[id].Serial(f) },
 			}
 			st, err := store.Create(vfs.NewDisk(newRand()).Mount(), "set", opt, bootSnapshot(&raftpb.ConfState{Voters: []uint64{1, 2, 3}}))

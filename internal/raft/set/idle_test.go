@@ -17,7 +17,6 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/observe/slow"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/segment"
 )
 
 func TestIdleLeaderSendsFewerHeartbeats(t *testing.T) {
@@ -118,7 +117,7 @@ func TestIdleFollowersReplaceSilentLeaderOnTime(t *testing.T) {
 // startHost runs a replica of a new set on nodes 1, 2 and 3, until the test ends.
 func startHost(t *testing.T, id api.NodeID, send func(from api.NodeID, e Envelope)) (h *Host) {
 	opt := store.Options{
-		Options: segment.Options{Cluster: 9, Set: 4, Replica: uint64(id), SegmentSize: 16 << 10}, Message: wholeEntry,
+		Cluster: 9, Set: 4, Replica: uint64(id), SegmentSize: 16 << 10, Message: wholeEntry,
 		Serial: func(f func() error) error { return h.Serial(f) },
 	}
 	st, err := store.Create(vfs.NewDisk(newRand()).Mount(), "set", opt, bootSnapshot(&raftpb.ConfState{Voters: []uint64{1, 2, 3}}))

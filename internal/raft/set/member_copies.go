@@ -66,7 +66,7 @@ func (r *Replica) pollComplete(now Now, id api.NodeID) bool {
 	}
 	if !p.task.Open() {
 		p.task = r.fetcher.Add(&fetch.Task{
-			Request: fetch.Request{Kind: fetch.Status}, Urgent: true, Candidates: []api.NodeID{id}, MaxRounds: 1,
+			Kind: fetch.Status, Urgent: true, Candidates: []api.NodeID{id}, MaxRounds: 1,
 			OnData: func(now Now, _ api.NodeID, a *fetch.Response) fetch.Outcome {
 				p.completeUntil = 0
 				if !a.Incomplete() {

@@ -67,7 +67,7 @@ type refsFetch struct {
 // anchor. A peer that has not applied that index could omit references without noticing.
 func (f *refsFetch) ask(from uint64) {
 	f.r.fetcher.Add(&fetch.Task{
-		Request: fetch.Request{Kind: fetch.References, Shard: f.key.Shard, Lane: f.key.Lane, Lo: from, Hi: f.hi, Anchor: f.r.storage.snapshot.Index}, MaxRounds: 2,
+		Kind: fetch.References, Shard: f.key.Shard, Lane: f.key.Lane, Lo: from, Hi: f.hi, Anchor: f.r.storage.snapshot.Index, MaxRounds: 2,
 		OnData: func(_ Now, _ api.NodeID, a *fetch.Response) fetch.Outcome {
 			f.runs = append(f.runs, a.Runs...)
 			if n := len(a.Runs); n >= serve.MaxRuns {

@@ -24,7 +24,6 @@ import (
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
-	"github.com/opencmq/cmq/internal/store/snapshotfile"
 	_ "github.com/opencmq/cmq/test/support/ballast"
 )
 
@@ -297,7 +296,7 @@ func (c *testSet) options(id api.NodeID) store.Options {
 		size = n
 	}
 	return store.Options{
-		Options: segment.Options{Cluster: 9, Set: 4, Replica: uint64(id), SegmentSize: size, CacheBytes: 4 << 10, ReadCacheBytes: 4 << 10},
+		Cluster: 9, Set: 4, Replica: uint64(id), SegmentSize: size, CacheBytes: 4 << 10, ReadCacheBytes: 4 << 10,
 		Message: wholeEntry, Voters: Voters,
 	}
 }
@@ -305,7 +304,7 @@ func (c *testSet) options(id api.NodeID) store.Options {
 func newRand() *rand.Rand { return rand.New(rand.NewPCG(7, 7)) }
 
 func bootSnapshot(conf *raftpb.ConfState) store.Snapshot {
-	return store.Snapshot{Snapshot: snapshotfile.Snapshot{Index: 1, Term: 1, ConfState: mustMarshal(conf)}}
+	return store.Snapshot{Index: 1, Term: 1, ConfState: mustMarshal(conf)}
 }
 
 func (c *testSet) boot(id api.NodeID) {

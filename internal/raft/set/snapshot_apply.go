@@ -5,7 +5,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
 
 // startInstall installs the downloaded snapshot, reference files and messages as this replica's state, in one disk job. g.snapshot
@@ -15,7 +14,7 @@ func (r *Replica) startInstall(now Now, g *writeGroup, then func()) {
 	if p == nil || !p.Done || p.Index != g.snapshot.GetMetadata().GetIndex() {
 		panic("BUG: raft accepted a snapshot whose data is not here")
 	}
-	snapshot := store.Snapshot{Snapshot: snapshotfile.Snapshot{Index: p.Index, Term: p.Term, ConfState: mustMarshal(p.Conf)}, Refs: p.Files}
+	snapshot := store.Snapshot{Index: p.Index, Term: p.Term, ConfState: mustMarshal(p.Conf), Refs: p.Files}
 	st, generation := r.storage.store, r.generation
 	p.installing = true
 	r.startDisk(now, &Job{

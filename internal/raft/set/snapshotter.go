@@ -9,7 +9,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
-	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
 
 const (
@@ -137,7 +136,7 @@ func (c *snapshotter) step(r *Replica, now Now) {
 		r.completer.continueDailyScan(r, now)
 	case c.due(r, now):
 		c.scanned = false
-		c.snapshot = store.Snapshot{Snapshot: snapshotfile.Snapshot{Index: r.applied, Term: r.appTerm, Time: r.machine.Time(), ConfState: mustMarshal(r.conf)}}
+		c.snapshot = store.Snapshot{Index: r.applied, Term: r.appTerm, Time: r.machine.Time(), ConfState: mustMarshal(r.conf)}
 		c.conf, c.flushing = r.conf, c.requested == 0 && buffersFull(r.machine)
 		c.requested, c.encoding = max(c.requested-1, 0), true
 		c.bytes, c.released = 0, [2]uint64{c.released[1], released(r.machine)}

@@ -10,14 +10,13 @@ import (
 
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
 
 // The manifest and the first log segments were damaged. The remaining log starts after the snapshot and does not know the term of
 // the preceding entry. Raft must still start.
 func TestEmptyLogTakesPreviousTermFromSnapshot(t *testing.T) {
 	conf := &raftpb.ConfState{Voters: []uint64{1, 2, 3}}
-	st, err := store.Create(vfs.NewDisk(newRand()).Mount(), "set", store.Options{}, store.Snapshot{Snapshot: snapshotfile.Snapshot{Index: 12, ConfState: mustMarshal(conf)}})
+	st, err := store.Create(vfs.NewDisk(newRand()).Mount(), "set", store.Options{}, store.Snapshot{Index: 12, ConfState: mustMarshal(conf)})
 	require.NoError(t, err)
 	defer st.Close()
 	snapshot, err := st.LatestSnapshot()

@@ -26,7 +26,7 @@ func fullMessage(data int) set.Message {
 		Raft: &raftpb.Message{
 			Type: raftpb.MsgApp.Enum(), To: proto.Uint64(2), From: proto.Uint64(1), Term: proto.Uint64(9),
 			LogTerm: proto.Uint64(6), Index: proto.Uint64(100), Entries: entries, Commit: proto.Uint64(99),
-			Vote: proto.Uint64(3), Reject: proto.Bool(true), RejectHint: proto.Uint64(98), Context: []byte("context"),
+			Vote: proto.Uint64(3), Reject: new(true), RejectHint: proto.Uint64(98), Context: []byte("context"),
 			Snapshot: &raftpb.Snapshot{
 				Data:     bytes.Repeat([]byte("s"), data),
 				Metadata: &raftpb.SnapshotMetadata{Index: proto.Uint64(90), Term: proto.Uint64(5), ConfState: &raftpb.ConfState{Voters: []uint64{1, 2, 3}}},
@@ -45,7 +45,7 @@ func fullMessage(data int) set.Message {
 			ID: 30, Kind: fetch.Entries, Verdict: fetch.Retry, Intact: true, First: 31, Last: 32, Commit: 33, CurrentTerm: 34, Index: 35, Term: 36,
 			Conf: bytes.Repeat([]byte("c"), data), Size: 37, Sum: 62, Files: []msgindex.File{{Name: "refs", Size: 38, CRC: 39}, {Name: "more", Size: 40, CRC: 41}},
 			Entries: entries, Checked: 42,
-			Messages: []store.Message{{Ref: store.Ref{Index: 43, Slot: 44}, Origin: 45, Time: 46, Body: bytes.Repeat([]byte("b"), data)}, {Time: -1, Body: []byte("z")}},
+			Messages: []store.Message{{Index: 43, Slot: 44, Origin: 45, Time: 46, Body: bytes.Repeat([]byte("b"), data)}, {Time: -1, Body: []byte("z")}},
 			Runs:     []msgindex.Run{{Seq: 47, Index: 48, Slot: 49, N: 50, Time: 51, Bytes: 52}, {Seq: 53}},
 			Data:     bytes.Repeat([]byte("d"), data),
 		},

@@ -153,7 +153,7 @@ func pairOn(t testing.TB, la, lb net.Listener, change func(*transport.Config)) (
 }
 
 func raftMessage(typ raftpb.MessageType, index uint64, data ...[]byte) set.Message {
-	m := set.Message{Raft: &raftpb.Message{Type: typ.Enum(), From: proto.Uint64(1), To: proto.Uint64(2), Index: proto.Uint64(index)}}
+	m := set.Message{Raft: &raftpb.Message{Type: typ.Enum(), From: proto.Uint64(1), To: proto.Uint64(2), Index: new(index)}}
 	for _, d := range data {
 		m.Raft.Entries = append(m.Raft.Entries, &raftpb.Entry{Data: d})
 	}

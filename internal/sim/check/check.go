@@ -239,7 +239,7 @@ func (c *checker) index() {
 	}
 	for _, q := range c.queues {
 		q.groups = q.guaranteedGroupPolicy()
-		sort.Slice(q.infoReceives, func(i, j int) bool { return q.infoReceives[i] < q.infoReceives[j] })
+		slices.Sort(q.infoReceives)
 	}
 	for _, m := range c.order {
 		c.indexRequeued(m)

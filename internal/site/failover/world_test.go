@@ -73,7 +73,7 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-var theWitness = WitnessChange{Addr: "third:1", WitnessState: api.WitnessState{ID: 7, Key: []byte("key")}}
+var theWitness = WitnessChange{Addr: "third:1", ID: 7, Key: []byte("key")}
 
 func newWitnessedWorld(t *testing.T) *world {
 	w := newWorld(t)

@@ -29,12 +29,12 @@ type call struct {
 // optional, and receives the response to a call that was cancelled. A call that arrives after expires fails with api.ErrExpired; zero
 // means never.
 func (l *Link) Start(s Service, payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
-	return l.start(&call{message: message{service: s, body: payload}, channelID: s.channelID(), expiresAt: expires, done: done, late: late})
+	return l.start(&call{service: s, body: payload, channelID: s.channelID(), expiresAt: expires, done: done, late: late})
 }
 
 // Replicate is Start for the Replication service. Requests of the same mode arrive in order, unless one fails.
 func (l *Link) Replicate(mode api.LinkMode, batches []byte, done func([]byte, error)) {
-	l.start(&call{message: message{service: Replication, body: batches}, channelID: replicationChannels[mode], done: done})
+	l.start(&call{service: Replication, body: batches, channelID: replicationChannels[mode], done: done})
 }
 
 func (l *Link) start(c *call) api.Pending {
@@ -50,7 +50,7 @@ func (l *Link) start(c *call) api.Pending {
 // callFirst calls the Pairs service through a session that is not in use yet.
 func (l *Link) callFirst(ctx context.Context, s *session, payload []byte) ([]byte, error) {
 	answers := make(chan func() ([]byte, error), 1)
-	c := &call{l: l, message: message{kind: kindCall, service: Pairs, body: payload}, channelID: Pairs.channelID(), session: s}
+	c := &call{l: l, kind: kindCall, service: Pairs, body: payload, channelID: Pairs.channelID(), session: s}
 	c.done = func(answer []byte, err error) { answers <- func() ([]byte, error) { return answer, err } }
 	l.mu.Lock()
 	l.lastID++

@@ -90,7 +90,7 @@ func sendJoin(ctx context.Context, conn *tls.Conn, payload []byte) ([]byte, erro
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	context.AfterFunc(ctx, func() { conn.NetConn().Close() })
-	f := frame{message: message{kind: kindCall, service: Joins, body: payload}}
+	f := frame{kind: kindCall, service: Joins, body: payload}
 	_, err := conn.Write(f.appendTo(nil))
 	if err == nil {
 		f, err = readFrame(conn)

@@ -183,7 +183,7 @@ func (s *shardReporter) reportDone(ctx context.Context) (err error) {
 	if err != nil || unlisted == 0 {
 		return err
 	}
-	return s.write(ctx, n, &Entry{ReportEntry: api.ReportEntry{Kind: api.DoneAtOldSite, Count: unlisted}})
+	return s.write(ctx, n, &Entry{Kind: api.DoneAtOldSite, Count: unlisted})
 }
 
 // hiddenByRewind returns how many removed messages reportDone can miss if the queue was rewound. sinceLink is the number of messages

@@ -3,6 +3,7 @@ package reconcile
 import (
 	"context"
 	"fmt"
+	"maps"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
@@ -157,7 +158,7 @@ func (l *unitReporter) unit(ctx context.Context) error {
 		return err
 	}
 	if l.placed > 0 { // these were published to subscriptions that have been deleted
-		remainder := &Entry{ReportEntry: api.ReportEntry{Kind: api.DoneAtOldSite, Count: l.placed}, Shard: l.base.PlacementUnit}
+		remainder := &Entry{Kind: api.DoneAtOldSite, Count: l.placed, Shard: l.base.PlacementUnit}
 		remainder.Confirmed = l.mayBeConfirmed(remainder.Kind)
 		remainder.setNames(l.Describe(remainder.Shard))
 		if err := l.ledger.addEntry(ctx, l.number, remainder); err != nil {
@@ -181,10 +182,7 @@ func (l *unitReporter) eachShard(
 	ctx context.Context, visit func(ctx context.Context, id api.ShardID, fork, last *queue.Shard) error,
 ) error {
 	none := new(queue.New(0, api.ShardAttributes{}))
-	before := make(map[api.ShardID]*queue.Shard)
-	for id, s := range l.forkState.Shards {
-		before[id] = s
-	}
+	before := maps.Collect(l.forkState.Shards)
 	for id, s := range l.lastState.Shards {
 		was := before[id]
 		delete(before, id)

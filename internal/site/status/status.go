@@ -106,7 +106,7 @@ func byQueue(units []meta.Unit) (groups [][]meta.Unit) {
 // queueAt builds the row of a queue or topic, and adds it to the counts of both sites.
 func queueAt(views [2]*siteView, shards []meta.Unit) adminapi.QueueAtSites {
 	first := &shards[0]
-	q := adminapi.QueueAtSites{Subject: adminapi.Subject{Account: first.Owner, Name: first.Name, Topic: first.Topic}, ActiveAt: []string{}}
+	q := adminapi.QueueAtSites{Account: first.Owner, Name: first.Name, Topic: first.Topic, ActiveAt: []string{}}
 	q.Policy, q.Down = first.Policy.Mode.APIValues()
 	var counts [2]adminapi.MirrorCounts
 	for i, s := range views {

@@ -126,7 +126,7 @@ func (d *Driver) ChangeWitness(ctx context.Context, c *adminapi.WitnessChange) (
 		return nil, adminapi.Errorf(adminapi.CodeInvalidRequest, "give the witness's address as HOST:PORT, and the code from the file \"code\" in its "+
 			"data directory")
 	}
-	w := failover.WitnessChange{Addr: c.Addr, WitnessState: api.WitnessState{ID: rand.Uint64() | 1}}
+	w := failover.WitnessChange{Addr: c.Addr, ID: rand.Uint64() | 1}
 	sites.Witness = c.Addr
 	if sites.Linked() {
 		var err error

@@ -29,7 +29,7 @@ func testMessages(n int) []Message {
 	rng := rand.New(rand.NewPCG(uint64(n), 1))
 	var ms []Message
 	for i := range n {
-		m := Message{Ref: Ref{Index: 100 + uint64(i)/3*7, Slot: uint16(i % 3 * 20000)}, Time: 1_700_000_000_000 + int64(rng.IntN(5000)-2500), Body: make([]byte, rng.IntN(40))}
+		m := Message{Index: 100 + uint64(i)/3*7, Slot: uint16(i % 3 * 20000), Time: 1_700_000_000_000 + int64(rng.IntN(5000)-2500), Body: make([]byte, rng.IntN(40))}
 		if i%4 == 0 {
 			m.Origin = rng.Uint64()
 		}

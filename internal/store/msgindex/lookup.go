@@ -2,6 +2,7 @@ package msgindex
 
 import (
 	"math"
+	"slices"
 	"sort"
 )
 
@@ -74,8 +75,8 @@ func (r *reader) before(k Key, time int64) (seq uint64, found, any bool, err err
 	if k.Lane == 0 {
 		return r.beforeMain(k, time)
 	}
-	for i := len(r.v.levels) - 1; i >= 0; i-- {
-		lv := r.v.levels[i]
+	for _, lv := range slices.Backward(r.v.levels) {
+
 		a, b := lv.blocksOf(k)
 		for j := b - 1; j >= a; j-- {
 			e := &lv.blocks[j]

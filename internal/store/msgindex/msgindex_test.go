@@ -2,6 +2,7 @@ package msgindex
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -199,9 +200,7 @@ func TestTheLoopDoesNotTouchTheDisk(t *testing.T) {
 func TestDroppedShard(t *testing.T) {
 	w, _ := filled(t)
 	before := needed{}
-	for k, low := range w.low {
-		before[k] = low
-	}
+	maps.Copy(before, w.low)
 	w.freeze()
 	w.drop(1)
 	check := func() {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"iter"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sort"
@@ -199,9 +200,7 @@ func (w *world) drop(shard uint64) {
 
 func (w *world) freeze() {
 	w.frozen, w.at, w.keep = w.l.Freeze(), len(w.since), needed{}
-	for k, low := range w.low {
-		w.keep[k] = low
-	}
+	maps.Copy(w.keep, w.low)
 	w.entry()
 }
 

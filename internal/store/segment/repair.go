@@ -477,8 +477,8 @@ func (s *segment) resync(r *record, committed uint64) {
 // newestTerm returns the term of the newest known entry. If a later record has the same term, nothing was replaced in between,
 // because a leader never replaces entries in its own log.
 func (s *segment) newestTerm() uint64 {
-	for i := len(s.table.runs) - 1; i >= 0; i-- {
-		if term := s.table.runs[i].term; term != 0 {
+	for _, v := range slices.Backward(s.table.runs) {
+		if term := v.term; term != 0 {
 			return term
 		}
 	}

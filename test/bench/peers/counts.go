@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/opencmq/cmq/internal/cli/bench/load"
 	"github.com/opencmq/cmq/test/bench/harness"
 )
 
@@ -60,7 +59,7 @@ var probeCounters = []counter{
 func (b *bench) counts() {
 	for _, c := range countCases {
 		r := Result{Peer: b.name, Work: c.title, Rep: b.rep, Counts: map[string]float64{}}
-		all := clients{Spec: load.Spec{Size: bodySize}}
+		all := clients{Size: bodySize}
 		peer := &steady{driver: steadySQS{b.nodes}, workload: everyday(c.queues, countRate), place: c.place}
 		check(peer.Setup())
 		check(peer.Produce(&all, peer.outstanding))
@@ -130,14 +129,15 @@ func countsTable(results []Result) string {
 	for _, c := range slices.Concat(probeCounters, kernelCounters) {
 		titles = append(titles, c.title)
 	}
-	table := tableHead(append([]string{"for one message", "system"}, titles...)...)
+	var table strings.Builder
+	table.WriteString(tableHead(append([]string{"for one message", "system"}, titles...)...))
 	for _, key := range order {
 		cells := []string{key.Work, key.Peer}
 		for _, title := range titles {
 			values := figures(runs[key], func(r Result) float64 { return r.Counts[title] })
 			cells = append(cells, fmt.Sprintf("%.1f", harness.Median(values)))
 		}
-		table += tableLine(cells)
+		table.WriteString(tableLine(cells))
 	}
-	return table
+	return table.String()
 }

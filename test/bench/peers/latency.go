@@ -13,7 +13,7 @@ import (
 // peak measures sends with 1000 outstanding messages.
 func (b *bench) peak() float64 {
 	check(b.peer.Setup())
-	c := clients{Spec: load.Spec{Size: bodySize}}
+	c := clients{Size: bodySize}
 	defer c.close()
 	check(b.peer.Produce(&c, 1000))
 	run := load.Start(context.Background(), c.Spec)
@@ -30,7 +30,7 @@ func (b *bench) peak() float64 {
 // openLoop empties the queue, starts sends at random times, and waits for the warm-up. The caller must call stop.
 func (b *bench) openLoop(rate float64, outstanding int, shed bool) (run *load.Run, stop func()) {
 	check(b.peer.Setup())
-	c := clients{Spec: load.Spec{Size: bodySize, Rate: rate, Random: true, Shed: shed}}
+	c := clients{Size: bodySize, Rate: rate, Random: true, Shed: shed}
 	check(b.peer.Produce(&c, outstanding))
 	run = load.Start(context.Background(), c.Spec)
 	time.Sleep(b.warm)

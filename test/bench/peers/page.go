@@ -230,15 +230,16 @@ func (d *draft) table(unit string, lines []line) string {
 			head, columns = append(head, d.title(s)), append(columns, s.name)
 		}
 	}
-	text := tableHead(head...)
+	var text strings.Builder
+	text.WriteString(tableHead(head...))
 	for _, l := range lines {
 		cells := []string{l.title}
 		for _, system := range columns {
 			cells = append(cells, d.cell(l, system))
 		}
-		text += tableLine(cells)
+		text.WriteString(tableLine(cells))
 	}
-	return text + d.method()
+	return text.String() + d.method()
 }
 
 func (d *draft) method() string {
@@ -282,10 +283,11 @@ func ratio(a, b float64) string {
 
 // goals also lists each line in which cmq is behind its last release.
 func (d *draft) goals() string {
-	text := tableHead("figure", "goal", "ratio", "result")
+	var text strings.Builder
+	text.WriteString(tableHead("figure", "goal", "ratio", "result"))
 	for _, g := range goals {
 		cells, _ := d.judge(g)
-		text += tableLine(cells)
+		text.WriteString(tableLine(cells))
 	}
 	met, compared := 0, slices.Concat(peakLines, clientLines, everydayLines)
 	compared = slices.DeleteFunc(compared, func(l line) bool { return len(l.rowsOf(cmqOld)) == 0 })
@@ -294,10 +296,10 @@ func (d *draft) goals() string {
 		if ok {
 			met++
 		} else {
-			text += tableLine(cells)
+			text.WriteString(tableLine(cells))
 		}
 	}
-	return text + fmt.Sprintf("\ncmq equals or beats its last release in %d of %d figures.\n", met, len(compared))
+	return text.String() + fmt.Sprintf("\ncmq equals or beats its last release in %d of %d figures.\n", met, len(compared))
 }
 
 // judge counts a goal as missed if a request to cmq has failed.

@@ -95,8 +95,9 @@ func (c *cycle) Receive(ctx context.Context) (load.Batch, error) {
 func scalingTable(results []Result) string {
 	order, runs := groupRuns(results)
 	slices.SortFunc(order, func(a, b resultKey) int { return cmp.Or(strings.Compare(a.Work, b.Work), a.Outstanding-b.Outstanding) })
-	table := tableHead("work", "nodes", "messages a second", "× smallest cluster", fmt.Sprintf("≥ %.1f × half the nodes", scalingGoal),
-		"processor ms a message", "each node's use of its share, %", "client, % of a processor")
+	var table strings.Builder
+	table.WriteString(tableHead("work", "nodes", "messages a second", "× smallest cluster", fmt.Sprintf("≥ %.1f × half the nodes", scalingGoal),
+		"processor ms a message", "each node's use of its share, %", "client, % of a processor"))
 	consumed := func(r Result) float64 { return r.ConsumeRate }
 	rate := func(k resultKey) float64 { return harness.Median(figures(runs[k], consumed)) }
 	for _, key := range order {
@@ -110,14 +111,14 @@ func scalingTable(results []Result) string {
 			result = verdict(rate(key) >= scalingGoal*half && !failed)
 		}
 		smallest := order[slices.IndexFunc(order, func(k resultKey) bool { return k.Work == key.Work })]
-		table += tableLine([]string{
+		table.WriteString(tableLine([]string{
 			key.Work, strconv.Itoa(size), withRange(figures(runs[key], consumed), grouped),
 			fmt.Sprintf("%.2f", rate(key)/rate(smallest)), result,
 			median("%.2f", func(r Result) float64 { return r.BrokerCPU / 1e3 }), sharesUsed(runs[key]),
 			median("%.0f", func(r Result) float64 { return r.ClientCPU * r.ConsumeRate / 1e4 }),
-		})
+		}))
 	}
-	return table
+	return table.String()
 }
 
 // sharesUsed lists the median of each node's use of its share, in per cent.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/test/bench/harness"
@@ -77,8 +78,9 @@ func (b *bench) measureTopic(w workload, share float64) (Result, error) {
 func topicsTable(results []Result) string {
 	order, runs := groupRuns(results)
 	slices.SortStableFunc(order, func(a, b resultKey) int { return len(a.Work) - len(b.Work) })
-	table := tableHead("work", "system", "queues on the topic's set", "publishes a second", "× last release",
-		"≥ last release", "processor ms a publish", "each node's use of its share, %", "failed or repeated")
+	var table strings.Builder
+	table.WriteString(tableHead("work", "system", "queues on the topic's set", "publishes a second", "× last release",
+		"≥ last release", "processor ms a publish", "each node's use of its share, %", "failed or repeated"))
 	consumed := func(r Result) float64 { return r.ConsumeRate }
 	rate := func(k resultKey) float64 { return harness.Median(figures(runs[k], consumed)) }
 	for _, key := range order {
@@ -92,10 +94,10 @@ func topicsTable(results []Result) string {
 		}
 		gathered := figures(runs[key], func(r Result) float64 { return float64(r.Gathered) })
 		cpu := harness.Median(figures(runs[key], func(r Result) float64 { return r.BrokerCPU / 1e3 }))
-		table += tableLine([]string{
+		table.WriteString(tableLine([]string{
 			key.Work, key.Peer, withRange(gathered, grouped), withRange(figures(runs[key], consumed), grouped),
 			ratio(rate(key), old), result, twoDecimals(cpu), sharesUsed(runs[key]), strconv.FormatInt(failed, 10),
-		})
+		}))
 	}
-	return table
+	return table.String()
 }

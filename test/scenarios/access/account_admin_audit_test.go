@@ -87,7 +87,7 @@ func TestBothAccountsAuditAShareWithoutTheOthersKeys(t *testing.T) {
 		shop.createQueue(t, "orders")
 		share := adminapi.Share{Queue: "orders", Owner: shop.Number, With: partner.Number, Preset: "viewer"}
 		mustPost(t, shop.admin, adminapi.ChangeShare, adminapi.ShareChange{Do: "share", Share: share})
-		mustPost(t, partner.admin, adminapi.ChangeShare, adminapi.ShareChange{Do: "accept", Share: adminapi.Share{Queue: "orders", Owner: shop.Number, As: "incoming"}})
+		mustPost(t, partner.admin, adminapi.ChangeShare, adminapi.ShareChange{Do: "accept", Queue: "orders", Owner: shop.Number, As: "incoming"})
 		share.Preset = "consumer"
 		mustPost(t, shop.admin, adminapi.ChangeShare, adminapi.ShareChange{Do: "share", Share: share})
 		mustPost(t, shop.admin, adminapi.ChangeShare, adminapi.ShareChange{Do: "unshare", Share: share})

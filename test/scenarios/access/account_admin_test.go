@@ -236,7 +236,7 @@ func TestAdministratorReachesNothingOutsideItsAccount(t *testing.T) {
 		mustPost(t, rival.admin, adminapi.ChangePolicy, adminapi.PolicyChange{
 			Do: "import", Name: "rival-policy", Document: `{"version":"2.0","statement":[{"effect":"allow","action":"*","resource":"*"}]}`,
 		})
-		mustPost(t, operator, adminapi.ChangeShare, adminapi.ShareChange{Do: "share", Share: adminapi.Share{Owner: "rival", Queue: "rival-queue", With: "1", Preset: "viewer"}})
+		mustPost(t, operator, adminapi.ChangeShare, adminapi.ShareChange{Do: "share", Owner: "rival", Queue: "rival-queue", With: "1", Preset: "viewer"})
 		hook := nodetest.NewHTTPServer(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		t.Cleanup(hook.Close)
 		until := time.Now().Add(time.Hour)
@@ -253,7 +253,7 @@ func TestAdministratorReachesNothingOutsideItsAccount(t *testing.T) {
 		require.Eventually(t, func() bool { return len(n.Meta.Table().Alarms()) == 2 }, 4*nodetest.StepTimeout, 100*time.Millisecond)
 		operatorKey := mustPost(t, operator, adminapi.ChangeKey, adminapi.KeyChange{Do: "create", Operator: true})
 		rule := mustPost(t, rival.admin, adminapi.AddTrustRule, adminapi.NewTrustRule{
-			User: "rival-admin", TrustConditions: adminapi.TrustConditions{FromUser: "root"},
+			User: "rival-admin", FromUser: "root",
 		})
 		values := strings.NewReplacer("ACCOUNT", rival.Number, "USER", rival.key.UserNumber, "KEY", rival.key.ID, "OPERATOR", operatorKey.ID,
 			"RULE", rule.ID, "OWN", shop.Number, "UNTIL", until.Format(time.RFC3339))
@@ -377,14 +377,14 @@ func TestShareOfAnAdministratorNeedsAcceptance(t *testing.T) {
 			require.NoError(t, err)
 			return list.Queues
 		}
-		share := adminapi.ShareChange{Do: "share", Share: adminapi.Share{Queue: "orders", With: partner.Number, Preset: "viewer"}}
+		share := adminapi.ShareChange{Do: "share", Queue: "orders", With: partner.Number, Preset: "viewer"}
 		offer := mustPost(t, shop.admin, adminapi.ChangeShare, share)
 		require.Equal(t, adminapi.Share{Queue: "orders", Owner: shop.Number, OwnerName: "shop", With: partner.Number, Preset: "viewer", Offered: true}, offer)
 		require.Len(t, listed(client.ListOptions{IncludeShared: true}), 1)
 		_, err = partner.sdk.Queue(api.Sharing{Owner: shop.Number, Name: "orders"}.Offer().As).Attributes(ctx)
 		require.ErrorIs(t, err, client.ErrQueueNotExist)
 
-		accept := adminapi.ShareChange{Do: "accept", Share: adminapi.Share{Queue: "orders", Owner: shop.Number, Preset: "consumer"}}
+		accept := adminapi.ShareChange{Do: "accept", Queue: "orders", Owner: shop.Number, Preset: "consumer"}
 		_, err = adminapi.ChangeShare.Call(ctx, partner.admin, &accept)
 		require.ErrorContains(t, err, "already uses the name orders")
 		accept.As = "incoming"
@@ -497,11 +497,11 @@ func TestAdministratorWorksAtBothSites(t *testing.T) {
 		})
 		shop, partner := newTeam(p.North, "shop"), newTeam(p.North, "partner")
 		shop.createQueue(t, "orders")
-		mustPost(t, shop.admin, adminapi.ChangeShare, adminapi.ShareChange{Do: "share", Share: adminapi.Share{Queue: "orders", With: partner.Number, Preset: "viewer"}})
+		mustPost(t, shop.admin, adminapi.ChangeShare, adminapi.ShareChange{Do: "share", Queue: "orders", With: partner.Number, Preset: "viewer"})
 		anna := newUserKey(t, shop.admin, "", "anna")
 		p.AwaitHealthy(t)
 
-		mustPost(t, atClientAddress(p.South, partner.key), adminapi.ChangeShare, adminapi.ShareChange{Do: "accept", Share: adminapi.Share{Queue: "orders", Owner: shop.Number}})
+		mustPost(t, atClientAddress(p.South, partner.key), adminapi.ChangeShare, adminapi.ShareChange{Do: "accept", Queue: "orders", Owner: shop.Number})
 		mustPost(t, atClientAddress(p.South, shop.key), adminapi.ChangeUser, adminapi.UserChange{Do: "delete", User: "anna"})
 		p.AwaitHealthy(t)
 		for _, n := range []*nodetest.Node{p.A, p.B} {

@@ -179,7 +179,7 @@ func (s *accessFixture) responses(key adminapi.Key, subjects ...string) map[stri
 	all := map[string]string{}
 	for _, subject := range subjects {
 		var cloud string
-		for _, field := range strings.Fields(subject) {
+		for field := range strings.FieldsSeq(subject) {
 			cloud += " " + strings.ToUpper(field[:1]) + field[1:]
 		}
 		queue, _, _ := strings.Cut(strings.TrimPrefix(subject, "queueName="), " ")

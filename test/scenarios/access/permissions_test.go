@@ -251,7 +251,7 @@ func TestShareNeedsANamedAccount(t *testing.T) {
 		shop, err := adminapi.ChangeAccount.Call(s.ctx, s.Node(1).AdminClient(), &adminapi.AccountChange{Do: "create", Account: "shop"})
 		require.NoError(t, err)
 		s.must(*shop.Key, "CreateQueue queueName=orders")
-		_, err = adminapi.ChangeShare.Call(s.ctx, s.Node(1).AdminClient(), &adminapi.ShareChange{Do: "share", Share: adminapi.Share{Queue: "orders", Owner: "shop", Preset: "consumer"}})
+		_, err = adminapi.ChangeShare.Call(s.ctx, s.Node(1).AdminClient(), &adminapi.ShareChange{Do: "share", Queue: "orders", Owner: "shop", Preset: "consumer"})
 		require.ErrorContains(t, err, "name the account that gets access")
 	})
 }

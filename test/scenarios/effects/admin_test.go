@@ -30,7 +30,7 @@ func (w *world) newAccount() request {
 
 func (w *world) trustRule() adminapi.NewTrustRule {
 	require.NoError(w.t, w.newUser()())
-	return adminapi.NewTrustRule{User: w.name("user"), TrustConditions: adminapi.TrustConditions{FromAccount: "1"}}
+	return adminapi.NewTrustRule{User: w.name("user"), FromAccount: "1"}
 }
 
 func onTrustRule(do string) row {

@@ -102,7 +102,7 @@ func TestNewAndSplitQueuesAvoidALostSet(t *testing.T) {
 }
 
 func (c cluster) place(queue, do string, to ...api.SetID) adminapi.Layout {
-	change := &adminapi.PlacementChange{Subject: adminapi.Subject{Name: queue}, Do: do, To: to}
+	change := &adminapi.PlacementChange{Name: queue, Do: do, To: to}
 	l, err := adminapi.ChangePlacement.Call(c.Context(), c.Admin(c.via), change)
 	require.NoError(c.T, err)
 	return l

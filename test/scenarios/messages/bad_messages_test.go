@@ -225,7 +225,7 @@ func (s *handlerScene) send(n int, answer func() int) {
 			_, err := s.sdk.Queue("q").Send(s.Context(), body)
 			require.NoError(s.T, err)
 		} else {
-			s.publish(body, api.MessageAttributes{MessageKeys: api.MessageKeys{GroupID: name}})
+			s.publish(body, api.MessageAttributes{GroupID: name})
 		}
 	}
 }

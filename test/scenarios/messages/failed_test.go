@@ -101,7 +101,7 @@ func TestFailedPushesAreRedrivenInGroupOrder(t *testing.T) {
 		require.NoError(t, err)
 		var id api.MsgID
 		for _, body := range []string{"a1", "b1", "a2", "b2"} {
-			id = c.publish(body, api.MessageAttributes{MessageKeys: api.MessageKeys{GroupID: body[:1]}}).IDs[0]
+			id = c.publish(body, api.MessageAttributes{GroupID: body[:1]}).IDs[0]
 		}
 		c.awaitFailed(4)
 		require.Equal(t, "failed undeliverable: status 503 at attempt 4", c.lastStep(id))

@@ -23,7 +23,7 @@ func (m threeSetCluster) mustAsk(queue string, call api.Call) *api.Reply {
 
 func (m threeSetCluster) putKeyed(queue, body string, keys api.MessageKeys) api.MsgID {
 	send := new(api.Send)
-	send.Add(api.Content{Body: []byte(body), MessageAttributes: api.MessageAttributes{MessageKeys: keys}})
+	send.Add(api.Content{Body: []byte(body), MessageKeys: keys})
 	return m.mustAsk(queue, send).IDs[0]
 }
 

@@ -105,7 +105,7 @@ func TestSNSDeliveryToQueues(t *testing.T) {
 
 		text := strings.Repeat("x", 1024) // the envelope does not count against the maximum size
 		id := c.publish(`{"default":"d","sqs":"`+text+`"}`, api.MessageAttributes{
-			SystemAttributes: api.SystemAttributes{Structure: api.JSONStructure}, Typed: textAttributes(10), MessageKeys: api.MessageKeys{GroupID: "g"},
+			Structure: api.JSONStructure, Typed: textAttributes(10), GroupID: "g",
 		}).IDs[0]
 		for _, queue := range []string{"one", "two"} {
 			m := c.next(queue)
@@ -116,7 +116,7 @@ func TestSNSDeliveryToQueues(t *testing.T) {
 			require.Len(t, e.MessageAttributes, 10)
 			got := m.Attributes.Unpack()
 			require.NotEmpty(t, got.Copy)
-			require.Equal(t, api.MessageAttributes{Sender: "1", MessageKeys: api.MessageKeys{GroupID: "g"}, Copy: got.Copy}, got)
+			require.Equal(t, api.MessageAttributes{Sender: "1", GroupID: "g", Copy: got.Copy}, got)
 		}
 		m := c.next("raw")
 		require.Equal(t, text, string(m.Body))

@@ -25,7 +25,7 @@ func fifoTopic() api.TopicSettings {
 }
 
 func withDedupID(id string) api.MessageAttributes {
-	return api.MessageAttributes{MessageKeys: api.MessageKeys{GroupID: "g", DedupID: id}}
+	return api.MessageAttributes{GroupID: "g", DedupID: id}
 }
 
 // snsSites links two sites that have different cluster secrets, and creates the topic "news" at the first.
@@ -50,7 +50,7 @@ func failOverAndRestore(t *testing.T, a, b *nodetest.Node, n int64) {
 	a.MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Resume})
 	nodetest.Await(t, func() bool { return int64(b.Site.Reports.UncertainCount()) == n })
 	page, err := b.Site.Reports.SettleUncertain(nodetest.Context(t), &adminapi.SettleUncertain{
-		Settle: api.Restored, ReportQuery: adminapi.ReportQuery{Kinds: []api.DiscrepancyKind{api.OnlyAtOldSite}},
+		Settle: api.Restored, Kinds: []api.DiscrepancyKind{api.OnlyAtOldSite},
 	})
 	require.NoError(t, err)
 	require.EqualValues(t, n, page.Done, "skipped: %v", page.Skipped)
@@ -68,7 +68,7 @@ func TestRestoredMessagesGoToTheShardOfTheirGroup(t *testing.T) {
 		<-time.After(2 * time.Second)
 		a.Node(1).MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
 		for i := range groups {
-			a.publish("m", api.MessageAttributes{MessageKeys: api.MessageKeys{GroupID: strconv.Itoa(i), DedupID: strconv.Itoa(i)}})
+			a.publish("m", api.MessageAttributes{GroupID: strconv.Itoa(i), DedupID: strconv.Itoa(i)})
 		}
 		failOverAndRestore(t, a.Node(1), b.Node(1), groups)
 
@@ -95,7 +95,7 @@ func TestRestoredSNSMessagesHaveTheFormOfTheirSubscription(t *testing.T) {
 		a.pauseSubscription("raw")
 		<-time.After(2 * time.Second)
 		a.Node(1).MustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
-		id := a.publish(`{"default":"d","sqs":"for queues"}`, api.MessageAttributes{SystemAttributes: api.SystemAttributes{Structure: api.JSONStructure}}).IDs[0]
+		id := a.publish(`{"default":"d","sqs":"for queues"}`, api.MessageAttributes{Structure: api.JSONStructure}).IDs[0]
 		failOverAndRestore(t, a.Node(1), b.Node(1), 2)
 		require.Equal(t, "for queues", string(b.next("raw").Body))
 		e := envelopeOf(t, b.next("envelopes").Body)

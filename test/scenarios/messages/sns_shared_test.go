@@ -39,8 +39,8 @@ func (c snsTopic) subscribeSharing(n int) {
 func (c snsTopic) publishImitation(padding int) (envelopeFor func(i int) string) {
 	const imitation = `,"UnsubscribeURL":"00000000-0000-0000-0000-000000000000"`
 	c.publish(imitation+strings.Repeat("x", padding), api.MessageAttributes{
-		SystemAttributes: api.SystemAttributes{Subject: imitation},
-		Typed:            []api.TypedAttribute{{Name: "UnsubscribeURL", Type: "String", Value: []byte(imitation)}},
+		Subject: imitation,
+		Typed:   []api.TypedAttribute{{Name: "UnsubscribeURL", Type: "String", Value: []byte(imitation)}},
 	})
 	own := string(c.next("own").Body)
 	return func(i int) string { return strings.Replace(own, "secret-own", sharingUUID(i), 1) }

@@ -33,7 +33,7 @@ func TestQueueThatBecomesOrderedIsMerged(t *testing.T) {
 		_, err := n.Calls().CreateQueue(ctx, "1", "q", api.QueueSettings{})
 		require.NoError(t, err)
 		await("opened", func(table *meta.Table) bool { return len(table.Tasks()) == 0 })
-		require.NoError(t, n.Meta.Change(ctx, &meta.Relocate{Subject: meta.Subject{Owner: "1", Name: "q"}, Epoch: 1, Way: api.Sealing, Sets: []api.SetID{1, 2, 3}}))
+		require.NoError(t, n.Meta.Change(ctx, &meta.Relocate{Owner: "1", Name: "q", Epoch: 1, Way: api.Sealing, Sets: []api.SetID{1, 2, 3}}))
 		await("split", active(3))
 
 		_, err = n.Meta.SetQueue(ctx, "1", "q", api.QueueSettings{MaxInFlight: new(int64(1))})

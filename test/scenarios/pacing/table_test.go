@@ -47,48 +47,48 @@ func down(answer int) endpoint {
 }
 
 var table = []row{
-	{name: "unlimited", endpoint: endpoint{latency: fast}},
-	{name: "one worker", endpoint: endpoint{latency: slowWorker, oneWorker: true}, interval: time.Second},
-	{name: "pool of 100", endpoint: endpoint{latency: fast, pool: 100}},
+	{name: "unlimited", latency: fast},
+	{name: "one worker", latency: slowWorker, oneWorker: true, interval: time.Second},
+	{name: "pool of 100", latency: fast, pool: 100},
 	{
 		name: "closes idle connections", interval: 2500 * time.Millisecond,
-		endpoint: endpoint{latency: fast, idleClose: 2 * time.Second},
+		latency: fast, idleClose: 2 * time.Second,
 	},
-	{name: "500 for 1%", endpoint: endpoint{latency: time.Second, isBad: every(100), badAnswer: 500}, interval: busy},
+	{name: "500 for 1%", latency: time.Second, isBad: every(100), badAnswer: 500, interval: busy},
 	{
 		name: "500 at random", interval: busy,
-		endpoint: endpoint{latency: time.Second, isBad: atRandom(100), badAnswer: 500},
+		latency: time.Second, isBad: atRandom(100), badAnswer: 500,
 	},
-	{name: "502 for 1%", endpoint: endpoint{latency: time.Second, isBad: every(100), badAnswer: 502}, interval: busy},
-	{name: "20 hang", endpoint: endpoint{latency: time.Second, isBad: twentyInARow, badAnswer: silent}, interval: busy},
+	{name: "502 for 1%", latency: time.Second, isBad: every(100), badAnswer: 502, interval: busy},
+	{name: "20 hang", latency: time.Second, isBad: twentyInARow, badAnswer: silent, interval: busy},
 	{
 		name: "20 crash with 502", interval: time.Second,
-		endpoint: endpoint{latency: fast, isBad: twentyInARow, badAnswer: 502},
+		latency: fast, isBad: twentyInARow, badAnswer: 502,
 	},
 	{
 		name: "one group gets 500", badGroup: "bad", interval: time.Second,
-		endpoint: endpoint{latency: fast, isBad: every(groups), badAnswer: 500},
+		latency: fast, isBad: every(groups), badAnswer: 500,
 	},
 	{
 		name: "one tenant gets 429", badGroup: "bad", interval: time.Second,
-		endpoint: endpoint{latency: fast, isBad: every(100), badAnswer: 429, retryAfter: 60},
+		latency: fast, isBad: every(100), badAnswer: 429, retryAfter: 60,
 	},
 	{
 		name: "limiter with 429", interval: overLimit,
-		endpoint: endpoint{latency: 20 * time.Millisecond, limiter: 429, retryAfter: 1},
+		latency: 20 * time.Millisecond, limiter: 429, retryAfter: 1,
 	},
-	{name: "limiter with 503", endpoint: endpoint{latency: 20 * time.Millisecond, limiter: 503}, interval: overLimit},
+	{name: "limiter with 503", latency: 20 * time.Millisecond, limiter: 503, interval: overLimit},
 	{
 		name: "5% above a limiter with 429", interval: justOverLimit,
-		endpoint: endpoint{latency: 20 * time.Millisecond, limiter: 429, retryAfter: 1},
+		latency: 20 * time.Millisecond, limiter: 429, retryAfter: 1,
 	},
 	{
 		name: "5% above a limiter with 503", interval: justOverLimit,
-		endpoint: endpoint{latency: 20 * time.Millisecond, limiter: 503},
+		latency: 20 * time.Millisecond, limiter: 503,
 	},
 	{
 		name: "restart with 502", interval: time.Second,
-		endpoint: endpoint{latency: fast, outage: 10 * time.Second, outageAnswer: 502},
+		latency: fast, outage: 10 * time.Second, outageAnswer: 502,
 	},
 	{name: "down, refusing", endpoint: down(refuses)},
 	{name: "down, 503", endpoint: down(503)},

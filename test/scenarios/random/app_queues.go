@@ -153,7 +153,7 @@ func (a *app) bulk() {
 			return a.queue(queue).BatchReceive(ctx, 3, time.Second)
 		})...)
 	}
-	a.changePlacement(adminapi.PlacementChange{Subject: adminapi.Subject{Name: queue}, Do: "merge"})
+	a.changePlacement(adminapi.PlacementChange{Name: queue, Do: "merge"})
 	err := b.take(a.context(), a.queue(queue), collected)
 	a.expect(err == nil || a.apps.disturbed.Load(), "a batch is deleted", err)
 	if err != nil {

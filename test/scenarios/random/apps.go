@@ -266,7 +266,7 @@ func (a *app) newQueueWithShards(name string, settings client.Settings, shards i
 	a.createQueue(name, settings)
 	a.atEnd = append(a.atEnd, func() { a.deleteQueue(name) })
 	if split && settings.FIFO == nil {
-		a.changePlacement(adminapi.PlacementChange{Subject: adminapi.Subject{Name: name}, Do: "split", Shards: shards})
+		a.changePlacement(adminapi.PlacementChange{Name: name, Do: "split", Shards: shards})
 	}
 	return name
 }

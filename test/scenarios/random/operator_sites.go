@@ -221,8 +221,10 @@ func (r *run) siteHealthy(s *site) error {
 
 // reconcile is "cmq site reconcile --restore", step 7 of docs/runbooks/site-lost.md.
 func (r *run) reconcile() error {
-	request := adminapi.SettleUncertain{Settle: api.Restored, OutOfOrder: true}
-	request.Kinds = []api.DiscrepancyKind{api.OnlyAtOldSite}
+	request := adminapi.SettleUncertain{
+		Settle: api.Restored, OutOfOrder: true,
+		Kinds: []api.DiscrepancyKind{api.OnlyAtOldSite},
+	}
 	for {
 		page, err := adminapi.ActionSettleUncertain.Call(r.context(), r.admin(r.sites[0]), &request)
 		r.log("reconcile: %+v: %v", page, err)

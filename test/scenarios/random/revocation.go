@@ -77,7 +77,7 @@ func (r *run) narrowRule(a arguments) error {
 	for i, subject := range []string{res.name + "*", "another"} {
 		_, err := adminapi.SetTrustRule.Call(r.context(), m.admin(), &adminapi.TrustRuleChange{
 			ID: api.StoredKeyID(res.key.ID), AllowOpen: true, EndCredentials: i > 0,
-			TrustConditions: adminapi.TrustConditions{Issuer: r.issuer.Name, Audience: "cmq", Claims: map[string]string{"sub": subject}},
+			Issuer: r.issuer.Name, Audience: "cmq", Claims: map[string]string{"sub": subject},
 		})
 		if err != nil {
 			return err

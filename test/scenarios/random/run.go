@@ -91,7 +91,7 @@ func execute(t *testing.T, s script) result {
 }
 
 func newRun(level api.ClusterLevel, l limits, verbs map[string]verb) *run {
-	return &run{initialLevel: level, limits: l, verbs: verbs, result: result{counts: map[string]int{}}}
+	return &run{initialLevel: level, limits: l, verbs: verbs, counts: map[string]int{}}
 }
 
 // executeAndCheck passes each step to execute, heals all faults, and checks the rules.

@@ -97,7 +97,7 @@ func TestReplayLeavesRoomOnTheDisksOfItsQueue(t *testing.T) {
 		distant := w.distantSet()
 		if q := w.Node(1).Meta.Table().QueueByID(id); q.Shards[0].Set != distant.ID {
 			require.NoError(t, w.Node(1).Meta.Change(w.Context(), &meta.Relocate{
-				Subject: meta.Subject{Owner: owner, Name: "late"}, Epoch: q.Placement.Epoch(),
+				Owner: owner, Name: "late", Epoch: q.Placement.Epoch(),
 				Way: api.Copying, Sets: []api.SetID{distant.ID},
 			}))
 		}

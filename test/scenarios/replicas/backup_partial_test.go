@@ -96,7 +96,7 @@ func TestEmptiedReceiverServesQueuesThatHadMovedThere(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		l := newTimeline(t, 3)
 		moveSink := func(to api.SetID) {
-			change := &adminapi.PlacementChange{Subject: adminapi.Subject{Name: "round1-sink"}, Do: "move", To: []api.SetID{to}}
+			change := &adminapi.PlacementChange{Name: "round1-sink", Do: "move", To: []api.SetID{to}}
 			_, err := adminapi.ChangePlacement.Call(l.Context(), l.Node(1).AdminClient(), change)
 			require.NoError(t, err)
 			l.traffic()

@@ -95,7 +95,7 @@ func TestOnlyRevocationsAndTheirRepetitionsNeedEverySet(t *testing.T) {
 		shop, err := adminapi.ChangeAccount.Call(ctx, admin, &adminapi.AccountChange{Do: "create", Account: "shop"})
 		require.NoError(t, err)
 		share := func(do, preset string) error {
-			change := adminapi.ShareChange{Do: do, Share: adminapi.Share{Queue: "q1", With: "shop", Preset: preset}}
+			change := adminapi.ShareChange{Do: do, Queue: "q1", With: "shop", Preset: preset}
 			_, err := adminapi.ChangeShare.Call(ctx, admin, &change)
 			return err
 		}

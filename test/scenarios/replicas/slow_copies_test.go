@@ -206,7 +206,7 @@ func TestQueueMovesOverNarrowLinks(t *testing.T) {
 		b.fill()
 		b.narrowAllLinks()
 		to := b.set()%3 + 1
-		move := &adminapi.PlacementChange{Subject: adminapi.Subject{Name: "backlog"}, Do: "move", To: []api.SetID{to}, Method: "copying"}
+		move := &adminapi.PlacementChange{Name: "backlog", Do: "move", To: []api.SetID{to}, Method: "copying"}
 		_, err := adminapi.ChangePlacement.Call(b.Context(), b.Admin(1), move)
 		require.NoError(t, err)
 		b.within(4*oneCrossing, func() bool { return b.set() == to }) // to the new leader, and from there to two followers

@@ -41,7 +41,7 @@ func moveOrders(t *testing.T, c *nodetest.Cluster) {
 	currentSet := func() api.SetID { return c.Node(1).Meta.Table().Queue("1", "orders").Shards[0].Set }
 	sets := c.Node(1).Meta.Table().DataSets()
 	target := sets[(slices.Index(sets, currentSet())+1)%len(sets)]
-	move := adminapi.PlacementChange{Subject: adminapi.Subject{Name: "orders"}, Do: "move", To: []api.SetID{target}}
+	move := adminapi.PlacementChange{Name: "orders", Do: "move", To: []api.SetID{target}}
 	_, err := adminapi.ChangePlacement.Call(c.Context(), c.Admin(1), &move)
 	require.NoError(t, err)
 	nodetest.Await(t, func() bool {

@@ -124,7 +124,7 @@ func TestReportAtTheOtherSiteIsShownAndBlocksUnlink(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, page.Entries, 1)
 
-		page, err = a.Site.Reports.SettleUncertain(ctx, &adminapi.SettleUncertain{Settle: api.Restored, ReportQuery: adminapi.ReportQuery{Kinds: []api.DiscrepancyKind{api.OnlyAtOldSite}}})
+		page, err = a.Site.Reports.SettleUncertain(ctx, &adminapi.SettleUncertain{Settle: api.Restored, Kinds: []api.DiscrepancyKind{api.OnlyAtOldSite}})
 		require.NoError(t, err)
 		require.EqualValues(t, 1, page.Done)
 		preview, err := unlink(a)

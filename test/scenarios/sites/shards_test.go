@@ -60,7 +60,7 @@ func (p *shardedPair) split(n *nodetest.Node, sets ...api.SetID) api.RelocationS
 	}
 	nodetest.Await(p.t, func() bool { return len(n.Meta.Table().Tasks()) == 0 })
 	before := len(n.Meta.Table().EndedRelocations())
-	change := &adminapi.PlacementChange{Subject: adminapi.Subject{Name: "q"}, Do: "split", To: sets}
+	change := &adminapi.PlacementChange{Name: "q", Do: "split", To: sets}
 	_, err := adminapi.ChangePlacement.Call(nodetest.Context(p.t), n.AdminClient(), change)
 	require.NoError(p.t, err)
 	nodetest.Await(p.t, func() bool { return len(n.Meta.Table().EndedRelocations()) > before })

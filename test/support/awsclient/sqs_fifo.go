@@ -19,7 +19,7 @@ func (c SQS) SendTo(queue, group, body string, members ...string) SendResult {
 // Fill sends a message to the queue FIFO for each word. The first letter of the word is the group.
 func (c SQS) Fill(words string) {
 	c.T.Helper()
-	for _, body := range strings.Fields(words) {
+	for body := range strings.FieldsSeq(words) {
 		c.SendTo(FIFO, body[:1], body)
 	}
 }

@@ -224,8 +224,7 @@ func (l *Ledger) Delete(ctx context.Context, q *client.Queue, messages []client.
 	err := q.BatchDelete(ctx, handles)
 	done := time.Now()
 	refused := make(map[string]bool)
-	var batch *client.BatchError
-	if errors.As(err, &batch) {
+	if batch, ok := errors.AsType[*client.BatchError](err); ok {
 		for _, f := range batch.Failed {
 			refused[f.Handle] = true
 		}

@@ -110,7 +110,7 @@ func maybeSplit(t *testing.T, n *nodetest.Node, q *api.Queue) {
 		return
 	}
 	split := &meta.Relocate{
-		Subject: meta.Subject{Owner: q.Owner, Name: q.Name}, Epoch: q.Placement.Epoch(), Way: api.Sealing,
+		Owner: q.Owner, Name: q.Name, Epoch: q.Placement.Epoch(), Way: api.Sealing,
 		Sets: table.DataSets()[:2],
 	}
 	retry(t, func(ctx context.Context) error {

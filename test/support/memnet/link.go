@@ -88,7 +88,7 @@ func (r route) path() (p path) {
 		}
 	})
 	if silences > 0 && r.from != r.to {
-		p = append(p, &fault{Link: Link{Drop: true}})
+		p = append(p, &fault{Drop: true})
 	}
 	return p
 }

@@ -73,7 +73,7 @@ func clusterMovesCancel(a *app.App) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, stop := interrupt.Context(cmd.Context())
 		defer stop()
-		l, err := r.change(ctx, adminapi.PlacementChange{Subject: adminapi.Subject{Account: *account, Name: args[0], Topic: *topic}, Do: "cancel"})
+		l, err := r.change(ctx, adminapi.PlacementChange{Account: *account, Name: args[0], Topic: *topic, Do: "cancel"})
 		switch {
 		case err != nil:
 			return err

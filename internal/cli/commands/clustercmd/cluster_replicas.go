@@ -27,7 +27,7 @@ func clusterReplicasCommand(a *app.App) *cobra.Command {
 			"Set 0 stores the metadata, and has five replicas from five nodes on. Each of two linked sites has its own number.",
 		Args: cobra.ArbitraryArgs,
 	}
-	r := replicasChange{relocator: relocator{Operator: a.OperatorFlags(cmd)}}
+	r := replicasChange{Operator: a.OperatorFlags(cmd)}
 	cmd.Flags().BoolVar(&r.request.DryRun, "dry-run", false, "only show the planned moves and their sizes")
 	cmd.Flags().BoolVar(&r.request.Force, "force", false, "use five replicas even if three of them must be in one of three zones")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -34,7 +34,7 @@ func nodeReplace(a *app.App) *cobra.Command {
 			"A machine that is lost is replaced in the same way. A node that only gets a new disk keeps its node id, and copies its data\nback from the other nodes.",
 	}
 	o := a.OperatorFlags(cmd)
-	r := nodeReplacement{relocator: relocator{Operator: o}}
+	r := nodeReplacement{Operator: o}
 	ignoreSettingsFlag(cmd, &r.ignoreSettings)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		r.old, err = flagvalue.ParseNodeID(args[0])

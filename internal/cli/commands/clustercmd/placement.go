@@ -154,7 +154,7 @@ func relocationCommand(a *app.App, cmd *cobra.Command, fill func(*adminapi.Place
 	dry := f.Bool("dry-run", false, "only show what would happen")
 	noWait := f.Bool("no-wait", false, "do not wait until the move, split or merge has ended")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c := adminapi.PlacementChange{Subject: adminapi.Subject{Account: *account, Name: args[0]}, Do: cmd.Name(), Pin: *pin}
+		c := adminapi.PlacementChange{Account: *account, Name: args[0], Do: cmd.Name(), Pin: *pin}
 		if err := fill(&c); err != nil {
 			return err
 		}
@@ -204,7 +204,7 @@ func pinCommand(a *app.App, kind, do, short string) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, stop := interrupt.Context(cmd.Context())
 		defer stop()
-		l, err := r.change(ctx, adminapi.PlacementChange{Subject: adminapi.Subject{Account: *account, Name: args[0], Topic: kind == "topic"}, Do: do})
+		l, err := r.change(ctx, adminapi.PlacementChange{Account: *account, Name: args[0], Topic: kind == "topic", Do: do})
 		if err != nil {
 			return err
 		}

@@ -196,16 +196,17 @@ func shardOutcomes(l *adminapi.Layout) (lines []string) {
 // placementSummary says in one line on which replica sets a queue or topic is.
 func placementSummary(l *adminapi.Layout) string {
 	active := slices.DeleteFunc(slices.Clone(l.Shards), func(s adminapi.Shard) bool { return s.Sealed })
-	text := fmt.Sprintf("%s is on %s", subjectName(l.Subject, l.AccountName, l.SeveralAccounts), setNames(active))
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("%s is on %s", subjectName(l.Subject, l.AccountName, l.SeveralAccounts), setNames(active)))
 	if l.Pinned {
-		text += ", and pinned"
+		text.WriteString(", and pinned")
 	}
 	for _, shards := range sealedBySet(l) {
 		if !shardsAreEmpty(shards...) {
-			text += "; " + sealedShardsText(shards)
+			text.WriteString("; " + sealedShardsText(shards))
 		}
 	}
-	return text
+	return text.String()
 }
 
 // spareText describes a move that adds a spare shard.

@@ -38,10 +38,11 @@ func rulesNamed(all *adminapi.Alarms, name string) []adminapi.AlarmRule {
 
 func showRules(a *app.App, list []adminapi.AlarmRule) error {
 	return a.Show(list, []string{"NAME", "WATCHES", "FIRES", "CLEARS", "SEVERITY", "CHANNELS", "STATE"}, output.Map(list, func(r adminapi.AlarmRule) []string {
-		watches := strings.Join(output.Map(r.Scopes, func(s api.Scope) string { return string(s) }), ",")
+		var watches strings.Builder
+		watches.WriteString(strings.Join(output.Map(r.Scopes, func(s api.Scope) string { return string(s) }), ","))
 		for _, part := range [][2]string{{" ", r.Match}, {" except ", r.Except}, {" of account ", cmp.Or(r.AccountName, r.Account)}} {
 			if part[1] != "" {
-				watches += part[0] + part[1]
+				watches.WriteString(part[0] + part[1])
 			}
 		}
 		clears, state := "at "+r.Metric.Info().Unit.Format(*cmp.Or(r.Clear, &r.Threshold)), "ok"
@@ -54,7 +55,7 @@ func showRules(a *app.App, list []adminapi.AlarmRule) error {
 			state = fmt.Sprint(r.Firing, " firing")
 		}
 		fires := metricTerm(r.Metric) + strings.TrimPrefix(r.Condition(), r.Metric.String())
-		return []string{r.Name, watches, fires, clears, string(r.Severity), cmp.Or(strings.Join(r.Channels, ","), "all"), state}
+		return []string{r.Name, watches.String(), fires, clears, string(r.Severity), cmp.Or(strings.Join(r.Channels, ","), "all"), state}
 	}))
 }
 

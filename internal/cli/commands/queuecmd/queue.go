@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -262,11 +263,12 @@ func queueDelete(a *app.App) *cobra.Command {
 			if len(sources.Queues) == 0 {
 				return advice.Error{Err: err, Advice: "this queue receives the dead letters of queues that your access key has no permission to see; ask an operator"}
 			}
-			do := "other queues use it for their dead letters; first remove their dead-letter policies:"
+			var do strings.Builder
+			do.WriteString("other queues use it for their dead letters; first remove their dead-letter policies:")
 			for _, q := range sources.Queues {
-				do += "\ncmq queue set " + q.Name + " --no-dead-letter"
+				do.WriteString("\ncmq queue set " + q.Name + " --no-dead-letter")
 			}
-			return advice.Error{Err: err, Advice: do}
+			return advice.Error{Err: err, Advice: do.String()}
 		})
 }
 

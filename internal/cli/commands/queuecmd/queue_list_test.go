@@ -10,7 +10,7 @@ import (
 )
 
 func TestQueueWithUnknownLoad(t *testing.T) {
-	require.Equal(t, []string{"q", "?", "?", "?", "?", "?", "?", "?", "?", "?", "?"}, loadRow(&client.QueueLoad{QueueInfo: client.QueueInfo{Name: "q"}}))
+	require.Equal(t, []string{"q", "?", "?", "?", "?", "?", "?", "?", "?", "?", "?"}, loadRow(&client.QueueLoad{Name: "q"}))
 }
 
 func TestAge(t *testing.T) {

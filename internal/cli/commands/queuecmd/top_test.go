@@ -14,9 +14,11 @@ import (
 )
 
 var orders = &client.LoadList{Total: 7, Sum: client.Load{Active: 12}, Queues: []client.QueueLoad{
-	{QueueInfo: client.QueueInfo{Name: "orders-of-the-day\x1b[2J"}, Known: true,
-		Load: client.Load{Active: 12345, OldestAge: time.Hour, ArrivedPerSecond: 3.25, EmptyPerSecond: 1}},
-	{QueueInfo: client.QueueInfo{Name: "b"}},
+	{
+		Name: "orders-of-the-day\x1b[2J", Known: true,
+		Active: 12345, OldestAge: time.Hour, ArrivedPerSecond: 3.25, EmptyPerSecond: 1,
+	},
+	{Name: "b"},
 }}
 
 // visible returns the lines of a frame without terminal escape sequences.

@@ -12,7 +12,7 @@ import (
 
 func TestFailoverWithoutAWitnessWarnsOfAStandaloneOldSite(t *testing.T) {
 	const warning = "KEEP north STOPPED until it can reach south, if it ran standalone"
-	p := &adminapi.SwitchPlan{From: "north", To: "south", SwitchPlan: api.SwitchPlan{Switch: api.Switch{Forced: true, OperatorConfirmed: true}}}
+	p := &adminapi.SwitchPlan{From: "north", To: "south", Switch: api.Switch{Forced: true, OperatorConfirmed: true}}
 	require.Contains(t, strings.Join(switchPreview(p), "\n"), warning)
 	require.Contains(t, strings.Join(switchResultLines(p), "\n"), warning)
 	p.Witnessed = true
@@ -20,14 +20,14 @@ func TestFailoverWithoutAWitnessWarnsOfAStandaloneOldSite(t *testing.T) {
 }
 
 func TestSwitchoverPromisesNoLossOnlyIfTheSettingsAgree(t *testing.T) {
-	p := &adminapi.SwitchPlan{SwitchPlan: api.SwitchPlan{Checks: []api.SwitchCheck{{Name: api.SettingsCheck}}}}
+	p := &adminapi.SwitchPlan{Checks: []api.SwitchCheck{{Name: api.SettingsCheck}}}
 	require.Contains(t, switchPreview(p)[0], "No message is lost")
 	p.Checks[0].Problem, p.Checks[0].Warning = "push.allow differs", true
 	require.NotContains(t, switchPreview(p)[0], "No message is lost")
 }
 
 func TestPreviewsTellASiteWithoutALeaderFromARunningOne(t *testing.T) {
-	p := &adminapi.SwitchPlan{From: "north", SwitchPlan: api.SwitchPlan{Switch: api.Switch{Forced: true}, Running: true}}
+	p := &adminapi.SwitchPlan{From: "north", Switch: api.Switch{Forced: true}, Running: true}
 	for _, p.NoLeader = range []bool{false, true} {
 		for _, lines := range [][]string{switchPreview(p), standalonePreview(p, false)} {
 			text := strings.Join(lines, "\n")

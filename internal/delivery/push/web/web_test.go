@@ -104,7 +104,7 @@ func TestSimplifiedBytes(t *testing.T) {
 func TestJSONHasTypedAndSystemAttributes(t *testing.T) {
 	d := delivery("", api.FormatJSON)
 	d.Message.Attributes = (&api.MessageAttributes{
-		Typed: []api.TypedAttribute{{Name: "b", Type: "Binary", Value: []byte{0}}}, SystemAttributes: api.SystemAttributes{Subject: "s"}, Sender: "1",
+		Typed: []api.TypedAttribute{{Name: "b", Type: "Binary", Value: []byte{0}}}, Subject: "s", Sender: "1",
 	}).Pack()
 	require.Contains(t, deliver(t, d), `,"msgAttributes":[{"name":"b","type":"Binary","valueBase64":"AA=="}],"msgSystemAttributes":{"Subject":"s"}}`)
 }

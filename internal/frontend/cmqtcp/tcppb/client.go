@@ -57,8 +57,8 @@ func Call(conn io.ReadWriter, request *CMQProto) (*CMQProto, error) {
 // AuthFrame logs in with a key.
 func AuthFrame(seqno int64, id, secret string) *CMQProto {
 	return &CMQProto{Seqno: &seqno, Cmd: proto.Int32(CmdAuth), TcpAuth: &Auth{
-		SecretId: &id, ClientId: proto.String(ClientID), SignatureMethod: proto.String("HmacSHA1"),
-		Signature: proto.String(auth.SignConnect(ClientID, id, secret, false)),
+		SecretId: &id, ClientId: new(ClientID), SignatureMethod: new("HmacSHA1"),
+		Signature: new(auth.SignConnect(ClientID, id, secret, false)),
 	}}
 }
 
@@ -118,7 +118,7 @@ func PublishTo(seqno int64, topic string, bodies ...string) *CMQProto {
 		return m
 	}
 	m := Ask(seqno, CmdBatchPublish)
-	m.TcpBatchPublishMsg = &BatchPublishMsg{TopicName: &topic, RoutingKey: proto.String("a.b")}
+	m.TcpBatchPublishMsg = &BatchPublishMsg{TopicName: &topic, RoutingKey: new("a.b")}
 	for _, b := range bodies {
 		m.TcpBatchPublishMsg.MsgBody = append(m.TcpBatchPublishMsg.MsgBody, []byte(b))
 	}

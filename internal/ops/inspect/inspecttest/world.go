@@ -27,7 +27,6 @@ import (
 	"github.com/opencmq/cmq/internal/store/datadir"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
-	"github.com/opencmq/cmq/internal/store/snapshotfile"
 )
 
 // Cluster and Node identify the owner of the directories that World creates.
@@ -99,10 +98,10 @@ func (w *World) SetDir(id api.SetID) string { return datadir.SetDir(w.Dir, id) }
 func (w *World) Path(name string) string { return filepath.Join(w.SetDir(1), name) }
 
 func (w *World) options(id api.SetID) store.Options {
-	opt := store.Options{Options: segment.Options{
+	opt := store.Options{
 		Cluster: datadir.ClusterID(Cluster), Set: uint16(id), Replica: uint64(w.node), SegmentSize: SegmentSize, CacheBytes: 1 << 20,
 		Rand: rand.NewChaCha8([32]byte{byte(id)}),
-	}}
+	}
 	if id != api.ControllerSet {
 		opt.Message = engine.StoredMessage
 	}
@@ -116,7 +115,7 @@ func (w *World) create(id api.SetID, replicas []api.NodeID) *store.Store {
 	}
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(conf)
 	require.NoError(w.t, err)
-	s, err := store.Create(vfs.OS(), w.SetDir(id), w.options(id), store.Snapshot{Snapshot: snapshotfile.Snapshot{Index: 1, Term: 1, ConfState: data}})
+	s, err := store.Create(vfs.OS(), w.SetDir(id), w.options(id), store.Snapshot{Index: 1, Term: 1, ConfState: data})
 	require.NoError(w.t, err)
 	return s
 }
@@ -216,7 +215,7 @@ func (w *World) SnapshotKeeping(keep func(store.Live) store.Live) {
 	conf, err := w.store.LatestSnapshot()
 	require.NoError(w.t, err)
 	err = w.store.SaveSnapshot(store.Snapshot{
-		Snapshot: snapshotfile.Snapshot{Index: w.index, Term: 1, ConfState: conf.ConfState, Time: w.now, Parts: parts}, Refs: files,
+		Index: w.index, Term: 1, ConfState: conf.ConfState, Time: w.now, Parts: parts, Refs: files,
 	})
 	require.NoError(w.t, err)
 	_, err = w.store.Maintain(keep(live), w.index, free)
