@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -115,7 +114,6 @@ type caller struct {
 	*session
 	done     chan struct{} // closed when its pending calls have been cancelled
 	isolated bool          // see Pair
-	opened   atomic.Bool   // see mayCall
 
 	mu      sync.Mutex
 	pending map[uint64]*servedCall // by call id
@@ -205,10 +203,9 @@ func (c *caller) cancel(w channelID, id uint64) {
 	}
 }
 
-// mayCall reports whether the caller may use a service. With Config.Open, a call of Pairs must have succeeded first.
+// mayCall reports whether the caller may use a service.
 func (c *caller) mayCall(s Service) bool {
-	opened := c.l.cfg.Open == nil || c.opened.Load()
-	return s == Pairs || (s != Joins && opened && !c.isolated)
+	return s == Pairs || (s != Joins && c.isOpen() && !c.isolated)
 }
 
 func (c *caller) serve(w channelID, m message) {

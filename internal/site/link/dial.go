@@ -191,6 +191,7 @@ func (l *Link) open(p *pairing, g *candidate) (*session, error) {
 
 // activate opens the remaining connections of a session, and makes it replace the old session for new calls.
 func (l *Link) activate(p *pairing, s, old *session) {
+	s.opened.Store(true)
 	s.lastHeartbeat.Store(l.now())
 	if old != nil {
 		l.retire(old)

@@ -48,7 +48,7 @@ const (
 // State is one node's view of the link.
 type State struct {
 	Up           bool      // the other site has responded recently
-	LastReceived time.Time // when the last frame arrived; zero: none since this node started
+	LastReceived time.Time // when the last frame of an open session arrived; zero: none since this node started
 	RoundTrip    time.Duration
 	Saturated    bool // the link has recently been too slow for requests or for replication
 	Refusing     bool // requests were refused because of that

@@ -42,6 +42,7 @@ func TestCallerIsServedOnlyAfterPairsHasAccepted(t *testing.T) {
 		require.Empty(t, err.(*api.Error).Reason, "an early release could not decode it")
 		_, err = a.call(t.Context(), link.Requests, nil)
 		require.ErrorIs(t, err, api.ErrSiteDown)
+		require.Zero(t, b.State().LastReceived, "a forced failover must not take a refused site for one in contact")
 		_, err = a.call(t.Context(), link.Pairs, []byte("new"))
 		require.NoError(t, err)
 		_, err = a.call(t.Context(), link.Requests, nil)

@@ -60,6 +60,7 @@ type session struct {
 	channels [numChannels]*channel
 	ctx      context.Context
 	end      context.CancelCauseFunc
+	opened   atomic.Bool // see isOpen
 
 	// Only at the calling node:
 	lastHeartbeat atomic.Int64
@@ -67,6 +68,9 @@ type session struct {
 	peerClock     expiry.PeerClock
 	backlogs      [numChannels]backlog
 }
+
+// isOpen reports whether this site has accepted the other. With Config.Open, that takes a successful call of Pairs.
+func (s *session) isOpen() bool { return s.l.cfg.Open == nil || s.opened.Load() }
 
 var errRetired = errors.New("this node has stopped using these connections to the other site")
 
@@ -125,7 +129,9 @@ func (s *session) run(conn *tls.Conn, h hello) {
 	for r := bufio.NewReader(deadlineReader{conn}); ; {
 		f, err := readFrame(r)
 		if err == nil {
-			s.l.lastReceived.Store(s.l.now())
+			if s.isOpen() {
+				s.l.lastReceived.Store(s.l.now())
+			}
 			err = b.receive(f)
 		}
 		if err != nil {
