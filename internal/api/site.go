@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 )
 
 // SiteID identifies a cluster within a linked pair. It is derived from the setting site.number at bootstrap (see SiteOfNumber). Each
@@ -149,6 +150,9 @@ func (s *Sites) SharedLevel(own ClusterLevel) SharedLevel {
 	}
 	return SharedLevel(min(own, max(s.PeerLevel, featureSites)))
 }
+
+// SiteInfoInterval is how often linked sites tell each other their addresses and feature levels.
+const SiteInfoInterval = 2 * time.Second
 
 // SiteHistory lets two sites notice that one of them has started from an older copy of its data. Package failover describes the
 // protocol.

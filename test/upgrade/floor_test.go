@@ -5,8 +5,10 @@ package upgrade
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -79,19 +81,15 @@ func startTogether(c *cluster.Cluster, binary string, nodes ...*cluster.Node) {
 	}
 }
 
-// requireStartIsRefused tries a program on one running node. It must exit without a change, and the node's own program must
-// start again.
-func requireStartIsRefused(t *testing.T, c *cluster.Cluster, n *cluster.Node, binary string) {
+// requireExit starts a stopped node with a program, which must exit for this reason. It reports whether a file has changed.
+func requireExit(t *testing.T, c *cluster.Cluster, n *cluster.Node, binary, reason string) (changed bool) {
 	t.Helper()
-	own := n.Binary
-	stop(t, c, n)
-	before := files(t, n.Dir)
+	before, logged := files(t, n.Dir), len(n.Log())
 	n.Binary = binary
 	c.Start(n)
 	require.NotZero(t, n.Ended())
-	require.Contains(t, n.Log(), api.AdviceBelowFloor+"; nothing was changed")
-	require.Equal(t, before, files(t, n.Dir))
-	start(c, n, own)
+	require.Contains(t, n.Log()[logged:], reason)
+	return !maps.Equal(before, files(t, n.Dir))
 }
 
 // refuseRollingUpgrade starts this program on one node, with its data and then with an empty disk.
@@ -100,7 +98,9 @@ func refuseRollingUpgrade(t *testing.T) {
 	c := startBelowFloor(t, 0)
 	f, n := startTraffic(t, c, "traffic"), c.Nodes[2]
 	level, older := levelAt(t, n), n.Binary
-	requireStartIsRefused(t, c, n, this)
+	stop(t, c, n)
+	require.False(t, requireExit(t, c, n, this, api.AdviceBelowFloor+"; nothing was changed"))
+	start(c, n, older)
 	f.requireProgress()
 
 	stop(t, c, n)
@@ -171,14 +171,34 @@ func startBesideSilentNodes(t *testing.T) {
 	f.nothingIsLost()
 }
 
+// requireCredentialsAreNeeded starts a program on a node that cannot ask the others: with another secret, and with none.
+func requireCredentialsAreNeeded(t *testing.T, c *cluster.Cluster, binary string) {
+	n, older := c.Nodes[2], c.Nodes[2].Binary
+	stop(t, c, n)
+	config, err := os.ReadFile(n.Config())
+	require.NoError(t, err)
+	other := strings.Replace(string(config), n.SecretFile(), newSecret(t, binary), 1)
+	none := regexp.MustCompile(`(?m)^(cluster.secret_file|site):.*$`).ReplaceAllString(string(config), "")
+	for _, wrong := range []string{other, none} {
+		c.Edit(n, func(string) string { return wrong })
+		require.False(t, requireExit(t, c, n, binary, "cannot ask the others"))
+	}
+	c.Edit(n, func(string) string { return string(config) })
+	start(c, n, older)
+}
+
 // raiseStoppedSites upgrades the second site alone, which must refuse the first, and then the first with one node missing.
 func raiseStoppedSites(t *testing.T) {
 	released, this := binaries(t)
 	first := startBelowFloor(t, 1)
 	second := cluster.Start(t, cluster.Options{Binary: cmp.Or(olderProgram, released), Site: 2, Config: settings})
 	p := linkPair(t, first, second)
+	requireCredentialsAreNeeded(t, first, this)
 	logs, pay := startTraffic(t, first, "logs"), startTraffic(t, first, "pay")
-	requireStartIsRefused(t, second, second.Nodes[2], this)
+	n, older := second.Nodes[2], second.Nodes[2].Binary
+	stop(t, second, n)
+	requireExit(t, second, n, this, api.AdviceBelowFloor)
+	start(second, n, older)
 
 	second.KillAll()
 	startTogether(second, this, second.Nodes...)

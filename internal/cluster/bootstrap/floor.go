@@ -28,10 +28,3 @@ func BelowFloor(node api.NodeID, version string) string {
 	return fmt.Sprintf("this release needs feature level %d, but the cluster is at a lower level, and node %d still runs cmq %s: %s",
 		api.FloorLevel, node, version, api.AdviceBelowFloor)
 }
-
-// OtherSiteBelowFloor is BelowFloor for a cluster that has the floor, while its linked site is not known to have it.
-func OtherSiteBelowFloor(site string, node api.NodeID, version string) string {
-	return fmt.Sprintf("this release needs feature level %d at both sites, but site %s has not reported that level, and node %d of "+
-		"this site still runs cmq %s. Check the link with: cmq site status. At each site below that level, %s",
-		api.FloorLevel, site, node, version, api.AdviceBelowFloor)
-}

@@ -19,6 +19,8 @@ func (m *Machine) maybeRaiseToFloor() {
 	if m.cfg.MayRaiseToFloor != nil && !m.cfg.MayRaiseToFloor(m.state.Table()) {
 		return
 	}
+	m.cfg.Logger.Info("raising the cluster to the lowest feature level of this release; older releases cannot run it again",
+		"from_level", m.state.SharedLevel(), "to_level", api.FloorLevel)
 	sites := *m.state.Table().Sites()
 	if !sites.Linked() || sites.PeerLevel >= api.FloorLevel {
 		m.propose(&meta.RaiseLevel{Level: api.FloorLevel})

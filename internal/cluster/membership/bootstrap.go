@@ -206,11 +206,15 @@ func (m *Member) SeedsMayUseStorageKey(ctx context.Context, fingerprint string) 
 // askSeeds asks all seeds to describe themselves and, if plan is not nil, to promise the plan. It returns the descriptions from the
 // seeds that agreed, and the reasons from those that refused.
 func (m *Member) askSeeds(ctx context.Context, plan *bootstrap.Plan) (nodes []bootstrap.Node, refused []string) {
-	return m.askNodes(ctx, m.cfg.Seeds, plan)
+	nodes, errs := m.askNodes(ctx, m.cfg.Seeds, plan)
+	for _, err := range errs {
+		refused = append(refused, err.Error())
+	}
+	return nodes, refused
 }
 
 // askNodes is askSeeds for any list of nodes.
-func (m *Member) askNodes(ctx context.Context, list []api.Node, plan *bootstrap.Plan) (nodes []bootstrap.Node, refused []string) {
+func (m *Member) askNodes(ctx context.Context, list []api.Node, plan *bootstrap.Plan) (nodes []bootstrap.Node, refused []error) {
 	question := bootstrap.Encode(&bootstrap.Request{From: m.bootstrapInfo(), Plan: plan})
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -225,10 +229,10 @@ func (m *Member) askNodes(ctx context.Context, list []api.Node, plan *bootstrap.
 			defer mu.Unlock()
 			switch {
 			case errors.As(err, new(*transport.RefusedError)), errors.As(err, new(*transport.AuthError)):
-				refused = append(refused, err.Error())
+				refused = append(refused, err)
 			case err != nil: // the seed is unreachable
 			case a.Refused != "":
-				refused = append(refused, a.Refused)
+				refused = append(refused, errors.New(a.Refused))
 			default:
 				nodes = append(nodes, a.Node)
 			}

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -10,7 +11,8 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
-// This file stops a node that has passed membership.Member.CheckFloor only because the older nodes did not answer then.
+// This file stops a node beside an older program, if the linked site is below the floor, or if the older nodes did not
+// answer membership.Member.CheckFloor.
 
 func belowFloor(table *meta.Table) bool {
 	return table.Version() > 0 && table.SharedLevel() < api.FloorLevel
@@ -26,7 +28,9 @@ func (m *Manager) MayRaiseToFloor(table *meta.Table) bool {
 		}
 		why := bootstrap.BelowFloor(o.ID, peer.Version)
 		if table.Level() >= api.FloorLevel {
-			why = bootstrap.OtherSiteBelowFloor(table.Sites().Other.Name, o.ID, peer.Version)
+			why = fmt.Sprintf("this release needs feature level %d at both sites, but site %s has not reported that level, and "+
+				"node %d of this site still runs cmq %s. Check the link with: cmq site status. At each site below that level, %s",
+				api.FloorLevel, table.Sites().Other.Name, o.ID, peer.Version, api.AdviceBelowFloor)
 		}
 		m.cfg.Fail(errors.New(why))
 		return false
@@ -37,10 +41,18 @@ func (m *Manager) MayRaiseToFloor(table *meta.Table) bool {
 // stopIfKeptBelowFloor stops the node if set 0 has a leader that does not raise it. This node's own table proves nothing,
 // because it may come from the disk, or from the beginning of the log.
 func (m *Manager) stopIfKeptBelowFloor(ctx context.Context) {
-	ctx, cancel := clock.WithTimeout(ctx, m.cfg.Clock, setCallTimeout)
-	defer cancel()
-	err := m.cfg.Meta.Sync(ctx)
-	if table := m.cfg.Meta.Table(); err == nil && belowFloor(table) {
-		m.MayRaiseToFloor(table)
+	isBelow := func() bool {
+		ctx, cancel := clock.WithTimeout(ctx, m.cfg.Clock, setCallTimeout)
+		defer cancel()
+		return m.cfg.Meta.Sync(ctx) == nil && belowFloor(m.cfg.Meta.Table())
+	}
+	if !isBelow() {
+		return
+	}
+	if m.cfg.Meta.Table().Level() >= api.FloorLevel { // the other site may have just been finalized
+		clock.Wait(ctx, m.cfg.Clock, api.SiteInfoInterval, nil)
+	}
+	if isBelow() {
+		m.MayRaiseToFloor(m.cfg.Meta.Table())
 	}
 }

@@ -23,9 +23,6 @@ import (
 	"github.com/opencmq/cmq/internal/site/local"
 )
 
-// infoInterval is how often the sites exchange their siteInfo.
-const infoInterval = 2 * time.Second
-
 // Config configures a Pair.
 type Config struct {
 	// AnyNodeKeptItsAddr reports whether a running node of this site has an address that the other site knows.
@@ -125,7 +122,7 @@ func (p *Pair) ExchangeInfoLoop() {
 			p.node.Log.Debug("cannot update the node addresses of the site link", "error", err)
 		}
 		if err != nil || table.Sites().Linked() {
-			p.node.Pause(nil, infoInterval)
+			p.node.Pause(nil, api.SiteInfoInterval)
 		} else {
 			p.node.Pause(changed, time.Hour)
 		}

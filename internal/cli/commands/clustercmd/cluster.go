@@ -61,6 +61,9 @@ func clusterVersionCommand(a *app.App) *cobra.Command {
 		case len(l.Behind) > 0:
 			fmt.Fprintf(a.Stderr, "cmq: feature level %d has not been confirmed by %s; start the nodes that are down, "+
 				"and repeat the command\n", l.Level, namesOfSets(l.Behind))
+		case l.Level < api.FloorLevel:
+			fmt.Fprintf(a.Stderr, "cmq: the cluster is at feature level %d, and this release needs level %d: %s\n",
+				l.Level, api.FloorLevel, api.AdviceBelowFloor)
 		case l.Level == before && l.Level < api.NewestLevel:
 			fmt.Fprintf(a.Stderr, "cmq: nothing was finalized: no node supports a feature level above %d, and this program has level %d; "+
 				"install cmq %s on every node, restart the nodes one at a time, and repeat the command\n", l.Level, api.NewestLevel, api.Level(api.NewestLevel).Release())
