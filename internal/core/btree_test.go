@@ -17,7 +17,7 @@ func TestExportedTypesReachNoBTree(t *testing.T) {
 	entries, err := os.ReadDir(".")
 	require.NoError(t, err)
 	for _, entry := range entries {
-		if !entry.IsDir() {
+		if !entry.IsDir() || entry.Name() == "testdata" {
 			continue
 		}
 		pkg, err := imports.Import(module + "internal/core/" + entry.Name())

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/bench/load"
 	"github.com/opencmq/cmq/internal/cli/connection"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -138,7 +138,7 @@ func (b *benchmark) clientOptions(endpoint string) []client.Option {
 	case strings.HasPrefix(endpoint, "https:"):
 		return []client.Option{once}
 	}
-	return []client.Option{once, client.WithHTTPClient(&http.Client{Transport: newInlineTransport()})}
+	return []client.Option{once, client.WithHTTPClient(httpclient.New(newInlineTransport(), 0))}
 }
 
 func (b *benchmark) close() {

@@ -192,7 +192,7 @@ func TestClusterBelowTheFloorIsRefusedBeforeAPodRestarts(t *testing.T) {
 				require.Len(t, f.actions, 1)
 				return
 			}
-			require.Regexp(t, "upgrade to release 0.9.0 first.*--finalize.*kubectl delete statefulset shop", err)
+			require.Regexp(t, "run release 0.9.0 on all nodes first.*--finalize.*kubectl delete statefulset shop", err)
 			require.Equal(t, err, f.client(t).Rollout(t.Context(), "shop", io.Discard))
 			require.Empty(t, f.actions)
 		})

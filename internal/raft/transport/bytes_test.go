@@ -7,13 +7,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/base/expiry"
+	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/test/golden"
 )
 
 func TestBytes(t *testing.T) {
 	h := hello{version: helloVersion, kind: bulk, cluster: 4, from: 5, to: 6}
 	golden.Bytes(t, "hello to another node", helloVersion, h.encode())
-	golden.Bytes(t, "message to another node", helloVersion, encodeFrame(t, fullMessage(3)))
+	m := fullMessage(3)
+	m.Request.Kind = fetch.Status + 1 // the example has a kind that is now reserved
+	golden.Bytes(t, "message to another node", helloVersion, encodeFrame(t, m))
 }
 
 func TestBytesOfARequestWithAnExpiryTime(t *testing.T) {
