@@ -376,19 +376,19 @@ func TestInvalidTagsAndAttributesAreRefused(t *testing.T) {
 		const awaited = `SetQueueAttributes queueName=q awaitedDeadLetterPolicy={"deadLetterQueue":"d","maxReceiveCount":1,"maxTimeToLive":300,`
 		const subscribe = "Subscribe topicName=t subscriptionName=s protocol=queue endpoint=q "
 		for request, want := range map[string]string{
-			`SetQueueAttributes queueName=q tags=[]`:                                                        "must be a JSON object",
-			`SetQueueAttributes queueName=q tags={"aws:a":"b"}`:                                             "must not begin with aws:",
-			`SetQueueAttributes queueName=q awsAttributes={"DelaySeconds":"1"}`:                             "is not among Policy",
-			`SetQueueAttributes queueName=q awsAttributes={"Policy":"x"}`:                                   "Policy must be a JSON object",
-			`SetQueueAttributes queueName=q visibilityTimeout=0`:                                            "out of range",
-			`SetTopicAttributes topicName=t awsAttributes={"FifoTopic":"true"}`:                             "a setting of its own",
-			`SetTopicAttributes topicName=t awsAttributes={"SignatureVersion":"3"}`:                         "must be 1 or 2",
-			awaited + `"policy":1}`:                                                                         "its policy must be 0",
+			`SetQueueAttributes queueName=q tags=[]`:                                "must be a JSON object",
+			`SetQueueAttributes queueName=q tags={"aws:a":"b"}`:                     "must not begin with aws:",
+			`SetQueueAttributes queueName=q awsAttributes={"DelaySeconds":"1"}`:     "is not among Policy",
+			`SetQueueAttributes queueName=q awsAttributes={"Policy":"x"}`:           "Policy must be a JSON object",
+			`SetQueueAttributes queueName=q visibilityTimeout=0`:                    "out of range",
+			`SetTopicAttributes topicName=t awsAttributes={"FifoTopic":"true"}`:     "a setting of its own",
+			`SetTopicAttributes topicName=t awsAttributes={"SignatureVersion":"3"}`: "must be 1 or 2",
+			awaited + `"policy":1}`: "its policy must be 0",
 			awaited + `"policy":0} deadLetterPolicy={"deadLetterQueue":"d","policy":0,"maxReceiveCount":1}`: "only one dead-letter policy",
-			subscribe + `region=eu-west-1`:                                                                  "needs the format SNS",
-			subscribe + `notifyContentFormat=SNS region=a:b`:                                                "out of range",
-			subscribe + `notifyContentFormat=SNS confirmation=pending`:                                      "only a URL or a mail address",
-			subscribe + `notifyContentFormat=SNS awsAttributes={"Endpoint":"x"}`:                            "the ARN of the subscription's queue",
+			subscribe + `region=eu-west-1`:                                       "needs the format SNS",
+			subscribe + `notifyContentFormat=SNS region=a:b`:                     "out of range",
+			subscribe + `notifyContentFormat=SNS confirmation=pending`:           "only a URL or a mail address",
+			subscribe + `notifyContentFormat=SNS awsAttributes={"Endpoint":"x"}`: "the ARN of the subscription's queue",
 		} {
 			words := strings.Fields(request)
 			require.Contains(t, r.cmq().do(words[0], words[1:]...), want, request)
