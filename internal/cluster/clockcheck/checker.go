@@ -27,8 +27,7 @@ import (
 	"github.com/opencmq/cmq/internal/observe/health"
 )
 
-// RequestTag marks a peer call that asks for the called node's clock. Releases up to 0.4.0 answer with an error, and
-// then count as neither agreeing nor disagreeing.
+// RequestTag marks a peer call that asks for the called node's clock.
 //
 //	request:  u8 = 241, in place of the version byte of package route
 //	response: 0 Unix milliseconds i64, little endian | 8 ready u8 | 9 clientView u8

@@ -19,10 +19,10 @@ func (m *Machine) maybeRaiseToFloor() {
 	if m.cfg.MayRaiseToFloor != nil && !m.cfg.MayRaiseToFloor(m.state.Table()) {
 		return
 	}
-	m.cfg.Logger.Info("raising the cluster to the lowest feature level of this release; older releases cannot run it again",
-		"from_level", m.state.SharedLevel(), "to_level", api.FloorLevel)
 	sites := *m.state.Table().Sites()
 	if !sites.Linked() || sites.PeerLevel >= api.FloorLevel {
+		m.cfg.Logger.Info("raising the cluster to the lowest feature level of this release",
+			"from_level", m.state.Level(), "to_level", api.FloorLevel)
 		m.propose(&meta.RaiseLevel{Level: api.FloorLevel})
 		return
 	}
@@ -31,6 +31,8 @@ func (m *Machine) maybeRaiseToFloor() {
 	// this site to the newest level, which prevents that rollback.
 	//
 	// RaiseLevel comes first, because it notes from the real PeerLevel whether FIFO queues have long sequence numbers.
+	m.cfg.Logger.Warn("finalizing the upgrade, because the linked site has not reported the lowest feature level of this release",
+		"from_level", m.state.Level(), "to_level", api.NewestLevel, "other_site_level", sites.PeerLevel)
 	sites.PeerLevel = api.FloorLevel
 	m.propose(&meta.RaiseLevel{Level: api.NewestLevel})
 	m.propose(&meta.PutSites{Sites: sites})

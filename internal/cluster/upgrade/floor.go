@@ -29,7 +29,8 @@ func (m *Manager) MayRaiseToFloor(table *meta.Table) bool {
 		why := bootstrap.BelowFloor(o.ID, peer.Version)
 		if table.Level() >= api.FloorLevel {
 			why = fmt.Sprintf("this release needs feature level %d at both sites, but site %s has not reported that level, and "+
-				"node %d of this site still runs cmq %s. Check the link with: cmq site status. At each site below that level, %s",
+				"node %d of this site still runs cmq %s. Check the link with cmq site status, and unlink a site that will "+
+				"not return. At each site below that level, %s",
 				api.FloorLevel, table.Sites().Other.Name, o.ID, peer.Version, api.AdviceBelowFloor)
 		}
 		m.cfg.Fail(errors.New(why))

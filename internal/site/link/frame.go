@@ -54,7 +54,7 @@ type message struct {
 //	    16     1  kind
 //	    17     1  service
 //	    18     1  1: more of the message follows; 2: the message is compressed with zstd; 4: the call has an expiry time;
-//	              8: do not duplicate the response, which releases before 0.5.0 ignore
+//	              8: do not duplicate the response
 //	    19     2  size of the body
 //	    21     8  the expiry time, only with flag 4
 //	              body
