@@ -101,6 +101,7 @@ func installMaven(t *testing.T, properties ...string) string {
 
 // installPip returns a virtual environment with the requirements of a project in testdata.
 func installPip(t *testing.T, project string) string {
+	cacheDir(t) // only the soak tests set it, and only they run where testdata is found
 	file := filepath.Join(testdata, project, "requirements.txt")
 	requirements, err := os.ReadFile(file)
 	require.NoError(t, err)

@@ -112,7 +112,7 @@ func (r *run) awaitDeadLetters(n int) {
 }
 
 // varying matches the JSON members whose values differ in every run.
-var varying = regexp.MustCompile(`"(queueId|topicId|subscriptionId|msgId|receiptHandle|originalQueueId|version|addr|http|tcp|producerAddress|sent|jobId|values|(?:searched|done|leaving)MsgNum|\w*Time(?:Ms)?|timeMs|untilMs|tookMilliseconds)":\s*("(?:[^"\\]|\\.)*"|\d+|\[[^\]]*\])`)
+var varying = regexp.MustCompile(`"(queueId|topicId|subscriptionId|msgId|msgUuid|receiptHandle|originalQueueId|version|addr|http|tcp|producerAddress|sent|jobId|values|(?:searched|done|leaving)MsgNum|\w*Time(?:Ms)?|timeMs|untilMs|tookMilliseconds)":\s*("(?:[^"\\]|\\.)*"|\d+|\[[^\]]*\])`)
 
 var requestID = regexp.MustCompile(`"requestId":"\d+"`)
 
