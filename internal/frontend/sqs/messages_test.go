@@ -14,8 +14,6 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 )
 
-const twoAttributes = `{"Hello":{"DataType":"String","StringValue":"There"},"General":{"DataType":"String","StringValue":"Kenobi"}}`
-
 func TestDigestOfAttributes(t *testing.T) {
 	require.Equal(t, "235c5c510d26fb653d073faed50ae77c", messageAttributes{"timestamp": {DataType: "Number", StringValue: "1493147359900"}}.digest())
 	require.Equal(t, "9c554bf269f076b0108eb1ac00bb70f0", messageAttributes{"b": {DataType: "Binary", BinaryValue: []byte{2, 3, 4}}}.digest())
