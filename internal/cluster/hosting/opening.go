@@ -75,8 +75,11 @@ func (m *Manager) recordFloor(held []datadir.HeldReplica) error {
 	freesSpace := func(h datadir.HeldReplica) bool { return store.FreeBallast(m.cfg.FS, m.setDir(h.Set)) }
 	for {
 		err := m.cfg.Identity.Update(raise)
-		if !isDiskFull(err) || !slices.ContainsFunc(held, freesSpace) {
+		if !isDiskFull(err) {
 			return err
+		}
+		if !slices.ContainsFunc(held, freesSpace) {
+			return fmt.Errorf("the disk is full, and no reserve is left; free 1 MiB, and start the node again: %w", err)
 		}
 	}
 }
