@@ -42,6 +42,13 @@ var varyingValues = []struct {
 // permittedDifferences has the differences from the last release that are no break. A row selects them by the step and by the
 // text that the test reports. A break needs a gain for users, and an upgrade step in the changelog.
 var permittedDifferences = []rule{
+	because("a JSON field that had two names keeps one", `^new: \$ cmq (queue|topic|subscription) (create|list) `,
+		`\.(queue|topic|subscription)(Id|Name): is missing$`),
+	because("a queue's settings are only in the field settings", `^new: \$ cmq queue (set|show) `,
+		`^\.(maxInFlight|maxMessages|maxSize|(pollingWait|retention|rewind|visibilityTimeout)Seconds): is missing$`),
+	because("an export has two more switches of a subscription", `^new: \$ cmq (diff|apply) -f all.yaml`,
+		`^\.changes: "15 elements" became "17 elements"$`),
+	because("the metric has the name cmq_tcp_unauthenticated too", `GET /metrics`, `cmq_tcp_strangers: is missing$`),
 	because("a receipt handle of SQS is opaque, and the number of its escaped hyphens varies between runs",
 		`^[a-z, ]+: sqs(-json)? ReceiveMessage|: .*either.events`, `(?i)\.ReceiptHandle: length \d\d became \d\d$`),
 	because("a released program cannot decode stored data of a later level; the server's program reads this backup",
