@@ -31,7 +31,8 @@ func (m *Machine) maybeRaiseToFloor() {
 	// this site to the newest level, which prevents that rollback.
 	//
 	// RaiseLevel comes first, because it notes from the real PeerLevel whether FIFO queues have long sequence numbers.
-	m.cfg.Logger.Warn("finalizing the upgrade, because the linked site has not reported the lowest feature level of this release",
+	m.cfg.Logger.Warn("finalizing the upgrade, because the linked site has not reported the lowest feature level "+
+		"of this release",
 		"from_level", m.state.Level(), "to_level", api.NewestLevel, "other_site_level", sites.PeerLevel)
 	sites.PeerLevel = api.FloorLevel
 	m.propose(&meta.RaiseLevel{Level: api.NewestLevel})

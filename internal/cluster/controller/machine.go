@@ -26,7 +26,8 @@ type MachineConfig struct {
 	// If it is nil, the machine never bootstraps.
 	Bootstrap    *meta.Bootstrap
 	InitialLevel api.ClusterLevel // 0 means the newest
-	// MayRaiseToFloor is asked before a leader raises metadata that is below api.FloorLevel. It must not block. Nil means yes.
+	// MayRaiseToFloor is asked before a leader raises metadata that is below api.FloorLevel. It must not block. Nil
+	// means yes.
 	MayRaiseToFloor func(*meta.Table) bool
 	// Read is a linearizable read barrier (set.Replica's Read). It calls done when the state includes everything committed before
 	// the call, or with an error. If it is nil, queries go through the log.

@@ -152,7 +152,8 @@ func (m *Meta) do(ctx context.Context, payload []byte) (*api.Reply, error) {
 	return api.RefusalToError(m.cfg.Do(ctx, api.ControllerSet, req))
 }
 
-// sharedLevel returns the level at which a command will be applied. This node's table may be from before the raise to the floor.
+// sharedLevel returns the level at which a command will be applied. This node's table may be from before the raise to
+// the floor.
 func (m *Meta) sharedLevel() api.SharedLevel { return max(m.Table().SharedLevel(), api.FloorLevel) }
 
 // execute executes a change at the appropriate site and waits until the metadata cache includes it.

@@ -214,7 +214,9 @@ func (m *Member) askSeeds(ctx context.Context, plan *bootstrap.Plan) (nodes []bo
 }
 
 // askNodes is askSeeds for any list of nodes.
-func (m *Member) askNodes(ctx context.Context, list []api.Node, plan *bootstrap.Plan) (nodes []bootstrap.Node, refused []error) {
+func (m *Member) askNodes(
+	ctx context.Context, list []api.Node, plan *bootstrap.Plan,
+) (nodes []bootstrap.Node, refused []error) {
 	question := bootstrap.Encode(&bootstrap.Request{From: m.bootstrapInfo(), Plan: plan})
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -249,7 +251,8 @@ func (m *Member) askSeed(ctx context.Context, other *api.Node, question []byte) 
 	answer, err := m.cfg.Network.Ask(ctx, other.ID, other.Peer, uint64(old), question)
 	if no, ok := errors.AsType[*transport.RefusedError](err); ok && no.Reason() == transport.RefusedUnknownKind {
 		// Only the first release refuses the question. Such a node must be noticed, like every node below the floor.
-		first := bootstrap.Node{ID: other.ID, Name: m.cfg.Cluster, Cluster: old, Stamp: old, Version: api.Level(api.FirstLevel).Release()}
+		first := bootstrap.Node{ID: other.ID, Name: m.cfg.Cluster, Cluster: old, Stamp: old}
+		first.Version = api.Level(api.FirstLevel).Release()
 		return &bootstrap.Response{Node: first}, nil
 	}
 	if err != nil {

@@ -93,7 +93,9 @@ func (n *Network) Listen(cfg transport.Config) {
 func (n *Network) Transport() *transport.Transport { return n.transport.Load() }
 
 // Ask is transport.Transport.Ask. It works before Listen too.
-func (n *Network) Ask(ctx context.Context, to api.NodeID, addr string, cluster uint64, question []byte) ([]byte, error) {
+func (n *Network) Ask(
+	ctx context.Context, to api.NodeID, addr string, cluster uint64, question []byte,
+) ([]byte, error) {
 	if t := n.transport.Load(); t != nil {
 		return t.Ask(ctx, to, addr, cluster, question)
 	}

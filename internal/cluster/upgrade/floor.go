@@ -18,8 +18,8 @@ func belowFloor(table *meta.Table) bool {
 	return table.Version() > 0 && table.SharedLevel() < api.FloorLevel
 }
 
-// MayRaiseToFloor implements controller.MachineConfig.MayRaiseToFloor. If the answer is no, it stops the node. The table
-// must be current, and below the floor.
+// MayRaiseToFloor implements controller.MachineConfig.MayRaiseToFloor. If the answer is no, it stops the node. The
+// table must be current, and below the floor.
 func (m *Manager) MayRaiseToFloor(table *meta.Table) bool {
 	for _, o := range table.Nodes() {
 		peer := m.cfg.Network.NodeLevel(o.ID)
@@ -39,8 +39,8 @@ func (m *Manager) MayRaiseToFloor(table *meta.Table) bool {
 	return true
 }
 
-// stopIfKeptBelowFloor stops the node if set 0 has a leader that does not raise it. This node's own table proves nothing,
-// because it may come from the disk, or from the beginning of the log.
+// stopIfKeptBelowFloor stops the node if set 0 has a leader that does not raise it. This node's own table proves
+// nothing, because it may come from the disk, or from the beginning of the log.
 func (m *Manager) stopIfKeptBelowFloor(ctx context.Context) {
 	isBelow := func() bool {
 		ctx, cancel := clock.WithTimeout(ctx, m.cfg.Clock, setCallTimeout)

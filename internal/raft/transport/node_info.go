@@ -124,13 +124,13 @@ const tooOld = "this program is too old: "
 
 // checkLevel returns an error if the described node does not support the cluster's feature level, or api.FloorLevel.
 //
-// A node exits when it is refused with the prefix tooOld. The refusal for the floor must not have that prefix: older nodes
-// may still be the majority, and one node that was upgraded by mistake must not stop them.
+// A node exits when it is refused with the prefix tooOld. The refusal for the floor must not have that prefix: older
+// nodes may still be the majority, and one node that was upgraded by mistake must not stop them.
 func (m *membership) checkLevel(self, id api.NodeID, s *NodeInfo) error {
 	switch {
 	case s.level() < api.ProgramLevel(m.clusterLevel):
-		return fmt.Errorf("%snode %d supports feature levels up to %d, but the cluster uses level %d; install cmq %s or newer on that node",
-			tooOld, id, s.level(), m.clusterLevel, m.clusterLevel.Release())
+		return fmt.Errorf("%snode %d supports feature levels up to %d, but the cluster uses level %d; "+
+			"install cmq %s or newer on that node", tooOld, id, s.level(), m.clusterLevel, m.clusterLevel.Release())
 	case s.level() < api.FloorLevel:
 		return fmt.Errorf("node %d supports feature levels up to %d, but node %d runs cmq %s, which needs level %d: %s",
 			id, s.level(), self, m.self.Version, api.FloorLevel, api.AdviceBelowFloor)

@@ -106,8 +106,8 @@ var errRelinked = errors.New("the link between the sites was ended or replaced w
 var ErrOtherBelowFloor = fmt.Errorf("one site runs a release that needs feature level %d at both sites. "+
 	"At the site where cmq cluster version shows a lower level, %s", api.FloorLevel, api.AdviceBelowFloor)
 
-// CheckHistory returns nil if the peer has api.FloorLevel and neither site went back in time, so that the two may communicate.
-// The table may be out of date, as for CheckPosition.
+// CheckHistory returns nil if the peer has api.FloorLevel and neither site went back in time, so that the two may
+// communicate. The table may be out of date, as for CheckPosition.
 func CheckHistory(ctx context.Context, c Store, known Table, other History) error {
 	if other.Level < api.FloorLevel {
 		return ErrOtherBelowFloor
