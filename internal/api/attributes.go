@@ -79,7 +79,7 @@ type ShardAttributes struct {
 	Groups            GroupPolicy
 	Dedup             DedupPolicy
 	Backoff           Backoff
-	Paused            bool // no receive gets a message
+	Paused            bool // no receive gets a message, and no message ages
 
 	// PurgedBefore is the time of a purge that release 0.5.0 has deferred, in Unix milliseconds. It deletes nothing: it
 	// is a time of set 0, so it cannot tell which messages of another set were sent earlier.

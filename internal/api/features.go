@@ -18,3 +18,7 @@ package api
 //
 // When FloorLevel reaches a gate, delete the gate and the code for lower levels. If stored data needs it, move it to a
 // file named old_levels.go in the package that compares it. test/lint checks both.
+
+// FeatureRecordedAges: shards record when messages did not age and when they failed, and the shard of a subscription
+// knows of its pause.
+const FeatureRecordedAges = SharedLevel(Level10)

@@ -7,10 +7,18 @@ func (q *Queue) ShardSpec() *OpenShard {
 
 // ShardSpec returns the version and the settings that the subscription's shard must have.
 func (s *Subscription) ShardSpec(t *Topic, level SharedLevel) *OpenShard {
-	return &OpenShard{
+	spec := &OpenShard{
 		Version: s.Version, Attributes: s.ShardAttributes(t), Subscriber: s.Subscriber(t),
 		Replay: t.ReplayStart(s.Push.ReplayFrom, level),
 	}
+	spec.Attributes.Paused = s.PauseStopsRetention(level)
+	return spec
+}
+
+// PauseStopsRetention reports whether the subscription is paused, and its messages do not age meanwhile. Another
+// account cannot keep the messages of a shared topic beyond the retention that its owner has chosen.
+func (s *Subscription) PauseStopsRetention(level SharedLevel) bool {
+	return s.Push.Paused && s.Account() == s.Owner && level >= FeatureRecordedAges
 }
 
 // SpecQuery asks a set for a SpecList with up to Max shards, whose ids are at least From.

@@ -17,7 +17,7 @@ type PushAttributes struct {
 	Rate        int     // maximum deliveries per second; 0: no limit
 	Concurrency int     // maximum concurrent deliveries; 0: the server's default
 	Ordered     bool    // deliver one at a time, in publish order; a failing delivery blocks later ones
-	Paused      bool    // nothing is delivered; messages wait until their retention ends
+	Paused      bool    // nothing is delivered; see Subscription.PauseStopsRetention
 	DeadLetter  QueueID // the queue for messages that have exhausted their retries; 0: they get StateFailed
 	CA          string  // the only PEM certificates that are trusted for this https endpoint; empty: the system's
 	Agent       string  // name of the agent that delivers from within its own network; empty: the server does

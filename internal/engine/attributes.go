@@ -16,8 +16,8 @@ func (m *Machine) completeSetShard(c *Call, r *broker.Result) {
 		return
 	}
 	m.expiry.restartRound(s)
-	marks, next, complete := m.expiry.computeMarks(s) // the earlier watermarks were computed from the old attributes
-	if len(marks) == 0 && complete {
+	expire, next, complete := m.expiry.computeMarks(s) // the earlier watermarks were computed from the old attributes
+	if len(expire.Watermarks) == 0 && complete {
 		s.marksAt = next
 		c.finish(done, nil)
 		return

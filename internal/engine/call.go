@@ -22,7 +22,7 @@ type Result struct {
 	shard       api.ShardID
 	positions   []command.LaneSeq // positions of Reply.Messages
 	requeued    []bool            // for each of them, whether a ChangeDelay has stored it again; nil: not needed
-	earlyLanes  []int64           // those of their lanes that have LaneInfo.BlockedCopies
+	ages        []ageOrigin       // for each delivery of a subscription; nil: all are zero
 	purpose     readPurpose       // why the messages are read
 	mayLackLock bool              // the deliveries may have no lock; see api.ReceiveOptions
 	inOrder     bool              // a delivery must not reach the consumer without the earlier deliveries of its lane

@@ -80,6 +80,8 @@ type Config struct {
 	EntryLimit func(waiting int) int
 	// QueueName returns the name of a queue or subscription for log lines. If it is nil or returns "", the id is logged instead.
 	QueueName func(api.QueueID) string
+	// SharedLevel returns the feature level that this cluster and its linked site both have. Nil: there is no other site.
+	SharedLevel func() api.SharedLevel
 	// SequenceNumbersFrom returns the time, in Unix milliseconds, before which messages have no api.Message.Order. It
 	// returns 0 while the node's metadata is too old to have that time, and then no message has one. Nil: all have one.
 	SequenceNumbersFrom func() int64

@@ -54,20 +54,20 @@ func (e *expiry) addMarks(s *shard) (complete bool) {
 		s.expiresInSteps = false
 		return s.waitState == nil || !s.waitState.marksUnknown
 	}
-	marks, next, complete := e.computeMarks(s)
+	expire, next, complete := e.computeMarks(s)
 	s.marksAt = next
 	if !complete || s.waitState != nil {
 		s.ensureWaitState().marksUnknown = !complete
 	}
-	if len(marks) > 0 {
-		e.builder.Add(command.Op{Shard: s.id, Call: &command.Expire{Watermarks: marks}})
+	if len(expire.Watermarks) > 0 {
+		e.builder.Add(command.Op{Shard: s.id, Call: new(expire)})
 	}
 	return complete
 }
 
 // computeMarks returns the watermarks of the shard's first lanes, and when they will advance next. If complete is false, they
 // may be too low for now.
-func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next int64, complete bool) {
+func (e *expiry) computeMarks(s *shard) (expire command.Expire, next int64, complete bool) {
 	scan := e.scanLanes(s, 0, false)
 	next = min(scan.expires, scan.window)
 	if scan.resume != 0 {
@@ -80,13 +80,13 @@ func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next in
 	}
 	s.expiresInSteps = scan.partial && !scan.fenced
 	if scan.fenced {
-		return nil, e.now, true
+		return command.Expire{}, e.now, true
 	}
 	if scan.partial {
-		return scan.marks, e.now, scan.exact
+		return scan.command(), e.now, scan.exact
 	}
 	// Scanning thousands of lanes for every entry would cost more than it gains.
-	return scan.marks, max(next, e.now+scan.lanes/16), scan.exact
+	return scan.command(), max(next, e.now+scan.lanes/16), scan.exact
 }
 
 // laneScan is the result of scanLanes. Its times are those of the set.
@@ -99,10 +99,20 @@ type laneScan struct {
 	lanes   int64 // how many were visited
 	wasted  int64 // the effort for the lanes that got no watermarks
 
+	failedBefore int64 // see command.Expire
+
 	skipped          bool // young lanes were left out
 	partial          bool // a watermark stops at holesPerStep
 	fenced           bool // watermarks are due, but must not be logged
 	changesTransfers bool // the watermarks may add messages to the transfer list, or remove some
+}
+
+// command returns the operation that raises the watermarks.
+func (scan *laneScan) command() command.Expire {
+	if len(scan.marks) == 0 {
+		return command.Expire{}
+	}
+	return command.Expire{Watermarks: scan.marks, RecordAges: scan.failedBefore != 0, FailedBefore: scan.failedBefore}
 }
 
 // scanLanes derives from the send times how far retention, the rewind window and the time to live have advanced in up to
@@ -118,19 +128,12 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 	}
 	now := e.timeOf(s.id)
 	p := ageScan{lookup: e.refs.lookup(), shard: s.id, now: e.b.TimeOf(s.id, e.now)}
-	// Downtime, in which no consumer could receive, does not count for retention. It does count for the time to live, which moves a
-	// message instead of deleting it, and for the rewind window, because a rewind names a point in time.
-	var downtimes broker.Downtimes
-	if !e.cfg.NoDowntime {
-		downtimes = e.b.DowntimesOf(s.id, e.now)
-	}
-	since, changes := downtimes.Since(now, a.MaxLifetime().Milliseconds())
-	retention := now - since
-	p.next = changes
+	ofCopies, ofOthers := e.lifetimesOf(s.id, &a)
+	p.next = min(ofCopies.changes, ofOthers.changes)
 	window := int64(math.MaxInt64)
-	shortest := retention
-	if a.DeadLetter.LimitsAge() {
-		shortest = min(shortest, a.DeadLetter.MaxTimeToLive.Milliseconds())
+	shortest := min(ofCopies.retention, ofCopies.timeToLive) // the other messages have the same stops, or more
+	if e.restartsRetention(s.id) {
+		p.failedBefore = max(p.now-ofOthers.retention, 1)
 	}
 	if a.Rewind > 0 {
 		shortest = min(shortest, a.Rewind.Milliseconds())
@@ -148,9 +151,17 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 		p.effort = 1
 		mark := command.LaneWatermarks{Lane: l.Lane, Low: l.Low, Floor: l.Floor, Age: l.Age}
 		extra := e.extraLifetime(s.id, l)
-		mark.Low = p.firstUnexpired(l.Lane, retention+extra, l.Low, l.Tail, &p.next)
-		if from == 0 && l.Skips && mark.Low > l.Cursor {
-			if step := e.b.AfterHoles(s.id, l.Lane, holesPerStep, mark.Low); step < mark.Low {
+		lifetime := &ofOthers
+		if l.Copies {
+			lifetime = &ofCopies
+		}
+		mark.Low = p.firstUnexpired(l.Lane, lifetime.retention+extra, l.Low, l.Tail, &p.next)
+		reach := mark.Low
+		if p.failedBefore != 0 && mark.Low > l.Low {
+			reach = e.checkRestarts(&p, &l, &mark)
+		}
+		if from == 0 && l.Skips && reach > l.Cursor {
+			if step := e.b.AfterHoles(s.id, l.Lane, holesPerStep, reach); step < reach {
 				mark.Low = step // the other watermarks wait, or they would dead-letter expired messages
 				scan.marks = append(scan.marks, mark)
 				scan.partial = true
@@ -172,8 +183,7 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 		case l.Lane != 0 && e.transferListFull(s.id): // the overdue messages of the main lane share one record
 			p.next = min(p.next, now+recheckDelay)
 		default:
-			timeToLive := a.DeadLetter.MaxTimeToLive.Milliseconds() + extra
-			mark.Age = p.firstUnexpired(l.Lane, timeToLive, max(l.Age, mark.Low), l.Tail, &p.next)
+			mark.Age = p.firstUnexpired(l.Lane, lifetime.timeToLive+extra, max(l.Age, mark.Low), l.Tail, &p.next)
 		}
 		if mark.Low > l.Low || mark.Floor > l.Floor || mark.Age > l.Age {
 			scan.marks = append(scan.marks, mark)
@@ -202,6 +212,10 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 		p.next = min(p.next, now+recheckDelay)
 	}
 	scan.lookup = p.lookup
+	scan.failedBefore = p.failedBefore
+	if p.hasRestarts { // each scan and each watermark visits them, and the live messages of their lanes
+		p.next = max(p.next, now+recheckDelay)
+	}
 	scan.expires = e.b.ToSetTime(s.id, p.next)
 	// No delivery depends on the rewind window, so one check per second is enough.
 	scan.window = e.b.ToSetTime(s.id, max(window, now+recheckDelay))
@@ -220,6 +234,9 @@ type ageScan struct {
 	next   int64
 	since  int64 // the Since of the lane
 	effort int64 // for the lane
+
+	failedBefore int64 // see command.Expire
+	hasRestarts  bool  // a watermark has passed a failed or redriven message
 }
 
 // firstUnexpired returns the first position in [from, to) whose message has been receivable for less than age. It lowers *next to

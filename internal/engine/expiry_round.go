@@ -126,7 +126,7 @@ func (r *round) isStep(c *Call) bool { return r != nil && r.call == c }
 // call waited for an entry.
 func (e *expiry) stepCommand(s *shard) *command.Expire {
 	s.round.scan = e.scanLanes(s, s.round.from, true)
-	return &command.Expire{Watermarks: s.round.scan.marks}
+	return new(s.round.scan.command())
 }
 
 // finishStep schedules what follows a step whose watermarks have been applied.

@@ -477,6 +477,7 @@ func (m *Machine) add(c *Call) (added, full bool) {
 			m.expiry.addMarksOfShares(spread.Shares)
 		}
 		m.addWeight(s)
+		m.expiry.maybeRecordAges(s, call)
 		complete := m.expiry.addMarks(s)
 		if _, receives := call.(*api.Receive); receives && s.expiresInSteps {
 			m.expiry.awaitStep(s, c)

@@ -275,14 +275,7 @@ func (br *bodyReader) setMessage(r *Result, i int, ref store.Ref, sent int64, ms
 		out.Attributes = out.Attributes.InQueue(r.shard.Queue())
 	}
 	if r.published && !r.purpose.copies() && !out.NextVisible.IsZero() {
-		if slices.Contains(r.earlyLanes, out.Receipt.Lane) { // its wait behind its group must not use up its retries
-			sent = out.Receipt.First
-		}
-		// The message's age decides how long delivery is retried, so a correction of the wall clock must not make it years older.
-		out.NextVisible = out.Enqueued.Add(out.NextVisible.Sub(at(sent)))
-		if s := properties.Source; s != nil && s.Cause == api.CauseReplayed { // its time in the history does not count
-			out.FirstDequeue = out.Enqueued.Add(out.FirstDequeue.Sub(at(r.displayClock.At(sent))))
-		}
+		r.setAge(i, sent, properties.Source != nil && properties.Source.Cause == api.CauseReplayed)
 	}
 }
 

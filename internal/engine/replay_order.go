@@ -70,16 +70,3 @@ func (e *expiry) extraLifetime(id api.ShardID, l broker.LaneInfo) int64 {
 	history, _, _ := e.b.Attributes(historyOf(e.b.Subscriber(id)))
 	return history.MsgRetention.Milliseconds()
 }
-
-// lanesOfBlockedCopies returns Result.earlyLanes for the deliveries of a receive.
-func (m *Machine) lanesOfBlockedCopies(id api.ShardID, deliveries []broker.Delivery) (lanes []int64) {
-	if !m.b.HasReplayed(id) {
-		return nil
-	}
-	for i := range deliveries {
-		if l, _ := m.b.Lane(id, deliveries[i].Lane); l.BlockedCopies {
-			lanes = append(lanes, l.Lane)
-		}
-	}
-	return lanes
-}

@@ -128,8 +128,10 @@ func (m *Machine) expiringHistory(id api.ShardID) (until int64, expires bool) {
 	replay := m.b.ReplayStatus(id)
 	now := m.b.DisplayClockOf(id).At(m.timeOf(id))
 	held, _ := m.b.Status(id, m.now)
-	// New messages leave only after the last page, and none of them is older than the replay.
-	if held.Active+held.Inactive > 0 && now-replay.Began.UnixMilli() >= safeAge(id, retentionLeadShare) {
+	// New messages leave only after the last page, and none of them is older than the replay. They age only below
+	// api.FeatureRecordedAges.
+	ageing := held.Active+held.Inactive > 0 && !m.b.RecordsAges(id)
+	if ageing && now-replay.Began.UnixMilli() >= safeAge(id, retentionLeadShare) {
 		return math.MaxInt64, true
 	}
 	until = now - safeAge(historyOf(m.b.Subscriber(id)), windowLeadShare)

@@ -256,7 +256,9 @@ func (m *Machine) deliver(s *shard, c *Call, r *broker.Result) {
 			Receipt: api.Receipt{Lane: d.Lane, Seq: d.Seq, First: d.First, Count: d.Count},
 		}
 	}
-	res.earlyLanes = m.lanesOfBlockedCopies(c.req.Shard, deliveries)
+	if res.published {
+		res.ages = m.ageOrigins(c.req.Shard, deliveries)
+	}
 	res.Reply.ReadyPriorities = m.b.ReadyPriorities(c.req.Shard)
 	m.stats.Received.Add(uint64(len(deliveries)))
 	res.traffic = s.flow(m.now)

@@ -22,6 +22,8 @@ type shard struct {
 	sweep     bool   // a sweep is queued or proposed
 	round     *round // nil: one scan covers all lanes
 
+	agesChecked bool // see expiry.maybeRecordAges
+
 	// expiresInSteps says that the latest watermarks stopped at holesPerStep. Sweeps then follow without a pause, and
 	// receives and status requests wait for the last one.
 	expiresInSteps bool

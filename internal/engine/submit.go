@@ -321,7 +321,7 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		if s.round.isStep(c) {
 			return m.expiry.stepCommand(s), nil, false
 		}
-		marks, next, complete := m.expiry.computeMarks(s)
+		expire, next, complete := m.expiry.computeMarks(s)
 		s.marksAt = next
 		if _, asked := call.(*api.Status); asked && s.expiresInSteps {
 			m.expiry.awaitStep(s, c)
@@ -331,9 +331,17 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 			s.awaitRefs(c)
 			return nil, nil, true
 		}
-		return &command.Expire{Watermarks: marks}, nil, false
+		return &expire, nil, false
 	}
 	return nil, api.ErrParameters, false
+}
+
+// sharedLevel returns the highest level whose operations this set and the mirrors of its shards can apply.
+func (rs *replicaState) sharedLevel() api.SharedLevel {
+	if rs.cfg.SharedLevel == nil {
+		return api.SharedLevel(rs.b.Level())
+	}
+	return min(api.SharedLevel(rs.b.Level()), rs.cfg.SharedLevel())
 }
 
 // movable reports whether a Move is well formed: all its messages are stored on this set, and each has a size.

@@ -47,8 +47,8 @@ func (e *expiry) sweep(s *shard) {
 			e.housekeep(s)
 			return
 		}
-		marks, next, _ := e.computeMarks(s)
-		if len(marks) == 0 {
+		expire, next, _ := e.computeMarks(s)
+		if len(expire.Watermarks) == 0 {
 			s.marksAt = next
 			if e.shardFenced(s.id) { // the watermarks may stay due: check again after sweepInterval, not at once
 				s.swept = e.now

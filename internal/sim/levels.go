@@ -89,6 +89,18 @@ func (w *world) sendLevel(id api.SetID, then func()) {
 // level returns the feature level of the site's metadata.
 func (s *site) level() api.ClusterLevel { return s.metadata.table().Level() }
 
+// sharedLevel returns the highest level that a site has found both sites to have.
+func (w *world) sharedLevel() api.SharedLevel {
+	level := api.SharedLevel(api.FloorLevel)
+	if w.pair != nil && !w.pair.linked {
+		return level
+	}
+	for _, s := range w.sites {
+		level = max(level, s.metadata.table().SharedLevel())
+	}
+	return level
+}
+
 // checkReplicationLevel checks that a replication request has no batch above the receiving site's feature level, because that site's
 // release may not know a higher level.
 func (o *oracle) checkReplicationLevel(from *replica, data []byte) {

@@ -225,6 +225,7 @@ func (w *world) engineConfig(p *replica) engine.Config {
 		},
 		Link:          w.pair.linkOf(p),
 		ClusterTime:   true,
+		SharedLevel:   w.sharedLevel,
 		Traces:        p.traces,
 		ExportBytes:   w.knobs.exportBytes,
 		PageRanges:    w.knobs.pageRanges,

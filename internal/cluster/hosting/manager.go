@@ -170,6 +170,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		Reads:               m.reads,
 		ReplayBudget:        m.cfg.ReplayBudget,
 		ReplayReaders:       runtime.GOMAXPROCS(0) / 2,
+		SharedLevel:         func() api.SharedLevel { return m.cfg.Meta.Table().SharedLevel() },
 		SequenceNumbersFrom: func() int64 { return m.cfg.Meta.Table().SequenceNumbersFrom() },
 		Traces:              h.Traces,
 		Holders:             func() func(uint64) []api.NodeID { return h.Raft.Holders() },

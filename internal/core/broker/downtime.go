@@ -1,11 +1,13 @@
 package broker
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/queue"
 )
 
 // Downtime is an interval [From, Until), in milliseconds of cluster time, in which the set was unavailable: it was switched off, or
@@ -15,7 +17,7 @@ import (
 // Downtime is derived from the log. A leader that has messages writes a batch at least every KeepAliveInterval, so a longer gap
 // between the times of two batches is downtime. Every replica thus finds the same downtimes, whatever their cause, and no node has
 // to detect them.
-type Downtime struct{ From, Until int64 }
+type Downtime = queue.Interval
 
 const (
 	// KeepAliveInterval is the longest time, in milliseconds, for which a leader that has messages writes nothing to the log.
@@ -37,7 +39,7 @@ func (a Downtimes) with(from, until int64) Downtimes {
 	if from == 0 || until-from < minDowntime {
 		return a
 	}
-	a = append(slices.Clone(a), Downtime{from, until})
+	a = append(slices.Clone(a), Downtime{From: from, Until: until})
 	if oldest, _ := a.Since(until, MaxRetention); a[0].Until <= oldest {
 		a = slices.DeleteFunc(a, func(x Downtime) bool { return x.Until <= oldest })
 	}
@@ -66,6 +68,27 @@ func (a Downtimes) Since(now, long int64) (since, changes int64) {
 		since -= a[i].Until - a[i].From
 	}
 	return since, changes
+}
+
+// And returns the intervals that are downtime or lie in a stop. A paused shard on an idle set has both at once.
+func (a Downtimes) And(stops queue.Stops) Downtimes {
+	switch {
+	case len(stops) == 0:
+		return a
+	case len(a) == 0:
+		return Downtimes(stops)
+	}
+	all := slices.Concat(a, Downtimes(stops))
+	slices.SortFunc(all, func(x, y Downtime) int { return cmp.Compare(x.From, y.From) })
+	union := all[:1]
+	for _, next := range all[1:] {
+		if last := &union[len(union)-1]; next.From <= last.Until {
+			last.Until = max(last.Until, next.Until)
+		} else {
+			union = append(union, next)
+		}
+	}
+	return union
 }
 
 // Downtimes returns the set's downtimes as they will be if the next batch has the time now.

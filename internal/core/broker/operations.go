@@ -36,7 +36,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		s.Clear(c.KeepLeaving)
 		out.Cleared = append(out.Cleared, op.Shard)
 	case *command.Expire:
-		s.Expire(b.level, c.Watermarks)
+		s.Expire(b.level, c)
 	case *api.SetShard:
 		b.adjust(op.Shard, s, c)
 	case *api.Transfer:

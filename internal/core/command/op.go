@@ -34,7 +34,15 @@ type Rewind struct {
 }
 
 // Expire raises the watermarks of lanes. Without watermarks, it only processes expired locks.
-type Expire struct{ Watermarks []LaneWatermarks }
+type Expire struct {
+	Watermarks []LaneWatermarks
+
+	// RecordAges makes the shard record its pauses, replays and failures from now on. It exists from level 10 on.
+	RecordAges bool
+	// FailedBefore is set for a subscription that records ages. Its failed and redriven messages then expire only if
+	// they failed or were redriven at or before this time, and a message that is being retried fails instead.
+	FailedBefore int64
+}
 
 // RecordQueries counts one query to the producer for each of these prepared messages that is due for a query.
 type RecordQueries struct{ IDs []api.MsgID }

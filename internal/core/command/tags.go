@@ -17,6 +17,9 @@ func (op *Op) taggedFields(t *api.Tags) {
 		}
 	case *Rewind:
 		t.Flag(1, api.TagOnly, &c.InFlight)
+	case *Expire:
+		t.Flag(1, api.FeatureRecordedAges, &c.RecordAges)
+		api.TagInt(t, 2, api.FeatureRecordedAges, &c.FailedBefore)
 	case *SetDiscards:
 		if api.Tag(t, 1, api.TagOnly, &c.Filtered) {
 			codec.Int(t.Form, &c.Filtered)

@@ -14,7 +14,7 @@ type Digests struct {
 
 // Of returns the digest of a set. The work is proportional to the changes since the table of the previous call.
 func (d *Digests) Of(t *meta.Table, set api.SetID) uint64 {
-	if d.table == nil {
+	if d.table == nil || d.table.SharedLevel() != t.SharedLevel() { // the level can change the spec of any record
 		d.table, d.sums = meta.New().Table(), map[api.SetID]uint64{}
 	}
 	for _, id := range t.ChangedResources(d.table) {

@@ -13,6 +13,9 @@ func (s *Shard) Clear(keepLeaving bool) {
 	s.main = lane{low: t, floor: t, age: t, cursor: t, tail: t}
 	s.delayed, s.flights, s.returned, s.prepared = nil, nil, returned{}, nil
 	s.groups, s.dedupIDs, s.attempts, s.failed = nil, nil, nil, nil
+	if s.ages != nil {
+		s.ages.restarts = nil
+	}
 	cleared := event.Event{Kind: event.Cleared}
 	switch {
 	case keepLeaving && s.transfers.total() > 0:

@@ -10,6 +10,7 @@ import (
 
 // A failed message is one that a subscription has given up. It keeps its position, but is not live. So the scheduler
 // treats it as deleted: it blocks nothing, and its group can close. Only its lane's low watermark must not pass it.
+// restarts.go decides when it expires.
 
 // Failed counts the failed messages.
 func (s *Shard) Failed() int64 { return int64(s.failed.len()) }
@@ -38,6 +39,7 @@ func (s *Shard) fail(r run, c *command.Fail) {
 		s.failed = newFailedSet()
 	}
 	s.failed.add(failedRun{r, c.Reason})
+	s.restartRetention(r.lane, span{r.seq, r.seq + r.n})
 	s.events.Add(event.Event{Kind: event.Failed, Lane: r.lane, Seq: r.seq, N: r.n, Count: uint32(c.Reason), Text: c.Cause})
 	s.removeLive(r)
 }
@@ -111,6 +113,7 @@ func (s *Shard) ChangeFailed(c *api.ChangeFailed, outbox bool) (changed api.Remo
 // later messages of their group that are still here. In an outbox they get new transfer numbers.
 func (s *Shard) redrive(r run, outbox bool) {
 	s.report(event.Redriven, r)
+	s.restartRetention(r.lane, span{r.seq, r.seq + r.n})
 	l := s.lane(r.lane)
 	endsGroup := api.IsGroupLane(r.lane) && r.seq+r.n == l.cursor && r.seq >= max(l.floor, l.age)
 	switch {

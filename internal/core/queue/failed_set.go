@@ -224,6 +224,21 @@ func (t *failedSet) first(lane int64) uint64 {
 	return noFailed
 }
 
+// within reports whether a lane has a failed message in a span.
+func (t *failedSet) within(lane int64, p span) bool {
+	r := t.next(command.LaneSeq{Lane: lane, Seq: p.lo})
+	return r.n > 0 && r.lane == lane && r.seq < p.hi
+}
+
+// bounds returns the smallest part of a span that has all its failed messages. There must be one.
+func (t *failedSet) bounds(lane int64, p span) span {
+	lo := t.next(command.LaneSeq{Lane: lane, Seq: p.lo}).seq
+	for last := range t.descend(command.LaneSeq{Lane: lane, Seq: p.hi - 1}) {
+		return span{lo, last.seq + last.n}
+	}
+	panic("BUG: the span has no failed message")
+}
+
 // next returns the first run of ascend, or an empty run.
 func (t *failedSet) next(from command.LaneSeq) failedRun {
 	for r := range t.ascend(from) {

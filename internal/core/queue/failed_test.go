@@ -79,7 +79,7 @@ func TestAMillionFailedMessagesNeedNoMemoryEach(t *testing.T) {
 		_, next := s.ChangeFailed(&api.ChangeFailed{Action: api.RedriveFailed}, false)
 		require.EqualValues(t, api.MaxFailedPerChange, s.Ready(1))
 		require.Equal(t, s.failed.first(0), next.Seq)
-		s.Expire(api.NewestLevel, []command.LaneWatermarks{{Low: math.MaxUint64}})
+		s.Expire(api.NewestLevel, &command.Expire{Watermarks: []command.LaneWatermarks{{Low: math.MaxUint64}}})
 		require.Zero(t, s.Backlog())
 	}
 }

@@ -253,6 +253,7 @@ func (s *Shard) Settle() {
 	s.linkMarked()
 	s.settleMarked()
 	s.settleReplay()
+	s.settleStops()
 }
 
 // settleMarked is the part of Settle that changes no message.
@@ -283,6 +284,7 @@ func (s *Shard) settleGroup(g *group) {
 			s.raiseFloor(&g.lane, min(g.cursor, firstFailed))
 		}
 		g.low, g.age = min(g.floor, firstFailed), max(g.age, g.floor)
+		s.ages.cut(g.id, 0, g.low)
 	}
 	counts := s.countGroup(g)
 	gs.total.replace(g.counted, counts)

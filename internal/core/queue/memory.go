@@ -75,6 +75,7 @@ func (s *Shard) Memory() (m Memory) {
 	if s.failed != nil {
 		count(api.MemoryOfReceived, sorted.AsTree(s.failed.blocks).Len(), recordMemory)
 	}
+	count(api.MemoryOfReceived, s.ages.weight(), recordMemory)
 	count(api.MemoryOfGroups, s.groups.len(), groupMemory)
 	count(api.MemoryOfGroups, openGroups, openLaneMemory)
 	count(api.MemoryOfDueTimes, openDelayed, openLaneMemory)

@@ -7,7 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// hasReplay is the flag in a snapshot's delivery counter that announces this section, which ends the shard's snapshot:
+// hasReplay is the flag in a snapshot's delivery counter that announces this section:
 //
 //	number, state, flags, from, began, reached, next, end - next, read, left, missed, accepted
 //	history begins                                                     only with the flag replayHistoryBegins

@@ -91,8 +91,11 @@ func (s *Shard) livePositions(l *lane, from uint64, flightsOf flightFinder) span
 }
 
 // Expire raises the watermarks of lanes. It ignores lanes that do not exist, and never lowers a watermark.
-func (s *Shard) Expire(level api.SetLevel, marks []command.LaneWatermarks) {
-	for _, m := range marks {
+func (s *Shard) Expire(level api.SetLevel, c *command.Expire) {
+	if c.RecordAges {
+		s.RecordAges()
+	}
+	for _, m := range c.Watermarks {
 		l := s.writableLane(m.Lane)
 		if l == nil {
 			if w, ok := s.delayed.get(m.Lane); !ok || max(m.Low, m.Age) <= w.First {
@@ -102,8 +105,8 @@ func (s *Shard) Expire(level api.SetLevel, marks []command.LaneWatermarks) {
 		}
 		before := l.pending()
 		undelivered := before + l.live
-		s.raiseLow(l, min(m.Low, l.tail))
-		s.countExpiredCopies(l.id, undelivered-l.pending()-l.live)
+		failed := s.raiseLow(l, min(m.Low, l.tail), c.FailedBefore)
+		s.countExpiredCopies(l.id, undelivered-l.pending()-l.live-failed)
 		if s.rewindEnabled() {
 			s.raiseFloor(l, min(m.Floor, l.cursor))
 			if level >= featureRewindWindowBeyondCursor {
@@ -119,29 +122,49 @@ func (s *Shard) Expire(level api.SetLevel, marks []command.LaneWatermarks) {
 	}
 }
 
-// raiseLow expires all messages below low, except the dead letters that expireLive keeps.
-func (s *Shard) raiseLow(l *lane, low uint64) {
+// raiseLow expires all messages below low, except the dead letters that expireLive keeps. For failedBefore, see
+// command.Expire. It returns the number of messages that have failed instead.
+func (s *Shard) raiseLow(l *lane, low uint64, failedBefore int64) (failed uint64) {
 	if low <= l.low {
-		return
+		return 0
+	}
+	restarts := s.ages != nil && failedBefore != 0
+	if restarts {
+		s.expireFailed(l, low, failedBefore)
+		low, _ = s.firstRedriven(l, low)
+	} else {
+		s.removeFailed(api.Span{Lane: l.id, N: low}, event.Expired)
 	}
 	l.low = low
-	s.removeFailed(api.Span{Lane: l.id, N: low}, event.Expired)
+	failed = s.failed.len()
 	if l.live > 0 && l.oldest < low {
-		s.expireLive(l, low)
+		s.expireLive(l, low, restarts)
 	}
 	if l.cursor < low {
 		s.reportPending(event.Expired, l, l.cursor, low)
 		l.seek(low)
 	}
-	s.raiseFloor(l, low)
+	firstFailed := s.failed.first(l.id)
+	l.low = min(l.low, firstFailed)
+	s.raiseFloor(l, min(low, firstFailed))
+	s.ages.cut(l.id, 0, l.low)
+	return s.failed.len() - failed
 }
 
 // expireLive expires the in-flight, returned and dead messages below low. If a dead letter must be kept, l.low stops
-// there. The floor still rises, so no rewind restores the expired messages behind it.
-func (s *Shard) expireLive(l *lane, low uint64) {
+// there. The floor still rises, so no rewind restores the expired messages behind it. With failRetried, a message
+// that has had an attempt fails instead.
+func (s *Shard) expireLive(l *lane, low uint64, failRetried bool) {
 	expire := func(r run) {
 		s.report(event.Expired, r)
 		l.removeLive(r.seq, r.n)
+	}
+	failOrExpire := func(r run) {
+		if failRetried && r.count > 0 {
+			s.fail(r, &retentionEnded)
+		} else {
+			expire(r)
+		}
 	}
 	var ended []flightRef
 	s.flightsOf(l, func(f *flight) {
@@ -152,9 +175,9 @@ func (s *Shard) expireLive(l *lane, low uint64) {
 	slices.SortFunc(ended, flightRef.compare) // flightsOf may use a different order on each replica, but the events must be equal
 	for _, ref := range ended {
 		f := s.removeFlight(ref.counter)
-		expire(run{lane: f.lane, seq: f.seq, n: 1})
+		failOrExpire(run{lane: f.lane, seq: f.seq, n: 1, count: f.count})
 	}
-	s.returned.below(l.id, low, expire)
+	s.returned.below(l.id, low, failOrExpire)
 	if l.live > 0 {
 		s.transfers.endWaiting(l.id, low)
 		if s.hasDeadLetterQueue() { // without one, an outbox forwards its former dead letters like other messages

@@ -42,7 +42,7 @@ func TestInFlightMessagesExpireInOrder(t *testing.T) {
 
 	var list event.List
 	s.ReportTo(&list)
-	s.Expire(api.NewestLevel, []command.LaneWatermarks{{Low: count}})
+	s.Expire(api.NewestLevel, &command.Expire{Watermarks: []command.LaneWatermarks{{Low: count}}})
 	require.Equal(t, []event.Event{{Kind: event.Expired, N: count}}, list.Events)
 }
 
@@ -70,7 +70,7 @@ func BenchmarkExpireManyDelayedLanes(b *testing.B) {
 			marks = append(marks, command.LaneWatermarks{Lane: lane[0].Lane, Low: lane[0].Seq + perLane})
 		}
 		b.StartTimer()
-		s.Expire(api.NewestLevel, marks)
+		s.Expire(api.NewestLevel, &command.Expire{Watermarks: marks})
 		require.Zero(b, s.flights.len())
 	}
 }
@@ -103,7 +103,7 @@ func TestManyDelayedLanesInOneOperation(t *testing.T) {
 		var list event.List
 		s.ReportTo(&list)
 		for part := range slices.Chunk(marks, lanesPerOperation) {
-			s.Expire(api.NewestLevel, part)
+			s.Expire(api.NewestLevel, &command.Expire{Watermarks: part})
 			settle()
 		}
 		require.Len(t, list.Events, lanes, "each lane reports one event for its two expired messages, even though they were delivered out of order")

@@ -31,6 +31,7 @@ type Shard struct {
 	sessions  *sessions     // nil: no session was ever opened
 	job       *Job          // the newest; nil: there was none
 	replay    *Replay       // the newest; nil: there was none
+	ages      *ages         // nil: the shard does not record them
 
 	dedupIDs *recentIDs // nil: none; the value of an entry is a Stored
 	attempts *recentIDs // nil: none; see attempts.go

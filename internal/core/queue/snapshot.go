@@ -29,6 +29,7 @@ import (
 //	n, n × prepared               by id
 //	opened, uses, n, n × session  by id; only 0 if no session was ever opened
 //	replay                        only if the counter has the flag hasReplay; see replay_snapshot.go
+//	ages                          only if the counter has the flag hasAges; see ages.go
 //
 //	lane      due, low, floor-low, age-low (two's complement), cursor-floor, tail-cursor, skip, purged
 //	spans     n, n × (lo - previous end, length)
@@ -61,6 +62,9 @@ func (s *Shard) AppendSnapshot(b []byte) []byte {
 	if s.replay != nil {
 		counter |= hasReplay
 	}
+	if s.ages != nil {
+		counter |= hasAges
+	}
 	if s.failed != nil {
 		b = s.failed.append(appendNumbers(b, counter|hasFailed, s.sent))
 	} else {
@@ -78,7 +82,7 @@ func (s *Shard) AppendSnapshot(b []byte) []byte {
 	s.flights.ascending(func(f *flight) {
 		b = appendNumbers(b, f.counter, uint64(f.lane), f.seq, uint64(f.deadline), uint64(f.first), uint64(f.count)|uint64(f.pause)<<32)
 	})
-	return s.appendReplay(s.appendSessions(s.appendPrepared(s.appendWaiting(s.appendRuns(b)))))
+	return s.appendAges(s.appendReplay(s.appendSessions(s.appendPrepared(s.appendWaiting(s.appendRuns(b))))))
 }
 
 func (s *Shard) appendLanes(b []byte) []byte {
@@ -163,7 +167,8 @@ func (s *Shard) ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace 
 	s.sentAtSnapshot = s.sent
 	held, waiting := s.counter&hasHeldLanes != 0, s.counter&hasWaiting != 0
 	replayed := s.counter&hasReplay != 0
-	s.counter &^= hasHeldLanes | hasWaiting | hasReplay
+	recordsAges := s.counter&hasAges != 0
+	s.counter &^= hasHeldLanes | hasWaiting | hasReplay | hasAges
 	if s.counter&hasFailed != 0 {
 		s.counter -= hasFailed
 		s.failed = readFailedSet(r)
@@ -199,6 +204,9 @@ func (s *Shard) ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace 
 	s.readSessions(r)
 	if replayed {
 		s.readReplay(r)
+	}
+	if recordsAges {
+		s.ages = readAges(r)
 	}
 	s.now = 0 // the time of the last operation is unknown
 	if r.Bad() || !s.consistent() || !s.failedAreConsistent() {

@@ -200,6 +200,7 @@ type LaneInfo struct {
 	Since  int64  // for the lane of a group: a lower bound of the send times of its messages
 	Skips  bool   // the cursor has positions to skip; see Shard.Skipped
 
+	Copies        bool // the lane has the copies of a replay
 	BlockedCopies bool // the lane has copies that a replay has made ahead of their turn; see replayLink.wasBlocked
 }
 
@@ -361,6 +362,7 @@ func (s *Shard) info(l *lane) LaneInfo {
 func (s *Shard) groupInfo(g *group) LaneInfo {
 	i := s.info(&g.lane)
 	i.Since = g.since
+	i.Copies = g.key.Replayed()
 	i.BlockedCopies = g.link != nil && g.link.wasBlocked
 	return i
 }
