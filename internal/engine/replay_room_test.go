@@ -167,9 +167,23 @@ func TestWaitingReplayCopiesOnlyTheHistoryThatWouldExpire(t *testing.T) {
 	require.Zero(t, r.status().Missed)
 }
 
-func TestWaitingReplayEndsBeforeNewMessagesExpire(t *testing.T) {
+func TestNewMessagesDoNotAgeBehindAReplay(t *testing.T) {
+	r := newRoomRig(t, 100, 0)
+	r.begin(5 * time.Minute)
+	r.publish(api.Publication{}, "new")
+	r.wait(20 * 60)
+	require.Equal(t, 1, r.delivered, "the replay stays within its budget")
+	r.restart()
+	r.m.cfg.ReplayBudget = r.budget
+	r.budget.room = 100
+	r.wait(2)
+	require.Equal(t, 100+1, r.delivered)
+}
+
+func TestWaitingReplayEndsBeforeNewMessagesExpireAtLevel9(t *testing.T) {
 	for _, fresh := range []bool{false, true} {
 		r := newRoomRig(t, 100, 0)
+		r.m.cfg.SharedLevel = func() api.SharedLevel { return api.Level9 }
 		r.begin(5 * time.Minute)
 		want := 1
 		if fresh {

@@ -27,3 +27,16 @@ func TestRedrivenMessagesPrecedeTheRestOfTheirGroup(t *testing.T) {
 		r.do(&api.Delete{Handles: next(name)})
 	}
 }
+
+func TestBytesOfRecordedAges(t *testing.T) {
+	r := newGroupRigAt(t, api.Level10, fifo)
+	r.do(&command.Expire{RecordAges: true})
+	r.send("g", "1", "2")
+	r.receive(&api.Receive{Max: 1})
+	r.do(&command.Fail{Handles: []api.Handle{r.handles["1"]}, Reason: api.DiscardUndeliverable})
+	attributes, version, _ := r.b.Attributes(groupShard)
+	attributes.Paused = true
+	r.do(&api.SetShard{Version: version + 1, Attributes: attributes})
+	golden.Bytes(t, "image of a shard with recorded ages", api.FeatureRecordedAges, r.b.Encode())
+	r.restore()
+}

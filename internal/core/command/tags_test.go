@@ -72,3 +72,15 @@ func TestEveryShardAttributeIsEncoded(t *testing.T) {
 	}
 	visit("ShardAttributes", reflect.ValueOf(&a).Elem())
 }
+
+func TestBytesOfAnExpireWithRecordedAges(t *testing.T) {
+	op := Op{Shard: 5, Call: &Expire{Watermarks: []LaneWatermarks{{Low: 6}}, RecordAges: true, FailedBefore: 7}}
+	data := encodeAt(api.SetLevel(api.FeatureRecordedAges), op)
+	golden.Bytes(t, "batch with an expiry that records ages", version+api.FeatureRecordedAges, data)
+	batch, err := Parse(data)
+	require.NoError(t, err)
+	var got Op
+	ops := batch.Ops()
+	require.True(t, ops.Next(&got))
+	require.Equal(t, op.Call, got.Call)
+}

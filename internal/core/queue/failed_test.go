@@ -60,10 +60,15 @@ func TestAMillionFailedMessagesNeedNoMemoryEach(t *testing.T) {
 		return int64(stats.HeapAlloc)
 	}
 	for name, test := range map[string]struct{ percentFailing, maxBytes int64 }{"outage": {100, 100_000}, "scattered": {80, 2 * messages}} {
-		s, random, before := New(0, api.ShardAttributes{VisibilityTimeout: time.Minute}), rand.New(rand.NewPCG(3, 4)), heap()
+		attributes := api.ShardAttributes{VisibilityTimeout: time.Minute, MsgRetention: time.Hour}
+		s, random, before := New(0, attributes), rand.New(rand.NewPCG(3, 4)), heap()
+		s.RecordAges()
+		now := int64(0)
 		for s.Failed() < messages {
+			now += 100
+			s.AdvanceTime(now)
 			s.Arrive(0, 100)
-			deliveries, _ := s.Receive(api.NewestLevel, 1, &api.Receive{Max: 100}, nil)
+			deliveries, _ := s.Receive(api.NewestLevel, now, &api.Receive{Max: 100}, nil)
 			for _, d := range deliveries {
 				if random.Int64N(100) < test.percentFailing {
 					s.FailDelivery(d.Handle, &command.Fail{Reason: api.DiscardUndeliverable})
@@ -77,9 +82,10 @@ func TestAMillionFailedMessagesNeedNoMemoryEach(t *testing.T) {
 		require.Less(t, used, test.maxBytes, name)
 
 		_, next := s.ChangeFailed(&api.ChangeFailed{Action: api.RedriveFailed}, false)
-		require.EqualValues(t, api.MaxFailedPerChange, s.Ready(1))
+		require.EqualValues(t, api.MaxFailedPerChange, s.Ready(now))
+		require.Less(t, s.ages.weight(), restartsPerRetention, "a redrive needs no record for each message")
 		require.Equal(t, s.failed.first(0), next.Seq)
-		s.Expire(api.NewestLevel, &command.Expire{Watermarks: []command.LaneWatermarks{{Low: math.MaxUint64}}})
+		s.Expire(api.NewestLevel, &command.Expire{Watermarks: []command.LaneWatermarks{{Low: math.MaxUint64}}, FailedBefore: math.MaxInt64})
 		require.Zero(t, s.Backlog())
 	}
 }

@@ -95,3 +95,31 @@ func TestDeliveriesFromASharedTopicWaitAtTheSubscribersQuota(t *testing.T) {
 		require.EqualValues(t, 2, readyAfterPublishing(0), "waiting messages do not block themselves")
 	})
 }
+
+func TestOnlyTheOwnersPauseStopsTheRetentionOfASharedTopic(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c, operator := startTeamCluster(t)
+		ctx, shop, partner := t.Context(), newTeam(c, "shop"), newTeam(c, "partner")
+		_, err := shop.sdk.CreateTopic(ctx, "events", client.TopicSettings{MsgRetention: time.Minute})
+		require.NoError(t, err)
+		share := adminapi.Share{Topic: "events", Owner: shop.Number, With: partner.Number, Preset: "subscriber"}
+		mustPost(t, operator, adminapi.ChangeShare, adminapi.ShareChange{Do: "share", Share: share})
+		feed := client.Subscription{Protocol: client.ToQueue, Endpoint: "inbox"}
+		feed.Push.Paused = new(true)
+		shop.createQueue(t, "inbox")
+		partner.createQueue(t, "inbox")
+		_, err = shop.sdk.Topic("events").Subscribe(ctx, "own", feed)
+		require.NoError(t, err)
+		_, err = partner.sdk.Topic("events").Subscribe(ctx, "other", feed)
+		require.NoError(t, err)
+		_, err = shop.sdk.Topic("events").Publish(ctx, "waits", client.PublishOptions{})
+		require.NoError(t, err)
+
+		<-time.After(2 * time.Minute) // of virtual time
+		for name, want := range map[string]int64{"own": 1, "other": 0} {
+			at, err := shop.sdk.Topic("events").Subscription(ctx, name)
+			require.NoError(t, err)
+			require.Equal(t, want, at.MsgCount, name)
+		}
+	})
+}
