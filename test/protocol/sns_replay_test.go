@@ -57,6 +57,26 @@ func TestSNSArchivePolicyIsTheRewindWindow(t *testing.T) {
 	})
 }
 
+func TestSNSRefusesToDeleteATopicWithAnArchive(t *testing.T) {
+	withSNS(t, func(t *testing.T, r *snsRig) {
+		const invalidState = "400 InvalidState"
+		policy := r.archive("1")
+		refusal := r.fails(invalidState, "DeleteTopic", "TopicArn", topicT)
+		require.Contains(t, refusal, "Invalid state: Cannot delete a topic with an ArchivePolicy")
+		require.Contains(t, refusal, "set its ArchivePolicy to {}")
+
+		r.cmq().ok("SetTopicAttributes", "topicName=t", "rewindSeconds=7200")
+		require.Contains(t, r.fails(invalidState, "DeleteTopic", "TopicArn", topicT), "cmq topic set t --rewind 0s")
+		r.subscribe(topicT, "sqs", queues+"q", "ReplayPolicy", policy)
+		r.receiveReplayed("q", 1)
+
+		r.archive()
+		r.ok("SetTopicAttributes", setting(topicT, "ArchivePolicy", "{}")...)
+		r.ok("DeleteTopic", "TopicArn", topicT)
+		r.fails(absent, "GetTopicAttributes", "TopicArn", topicT)
+	})
+}
+
 // Release 0.7.0 accepted an empty policy on every topic, without an effect.
 func TestSNSEmptyArchivePolicyKeepsAWindowOfOtherClients(t *testing.T) {
 	withSNS(t, func(t *testing.T, r *snsRig) {

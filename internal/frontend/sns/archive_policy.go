@@ -56,6 +56,17 @@ func hasArchivePolicy(t *api.Topic) bool {
 	return window != 0 && window == t.Rewind
 }
 
+// archiveInUse refuses the deletion of a topic that has a rewind window, which SNS clients see as an ArchivePolicy. The
+// first sentence is that of SNS, because tools search for it.
+func archiveInUse(t *api.Topic) *awscall.Error {
+	how := "set its ArchivePolicy to {}"
+	if !hasArchivePolicy(t) {
+		how = "run: cmq topic set " + t.Name + " --rewind 0s"
+	}
+	return invalidState.With("Invalid state: Cannot delete a topic with an ArchivePolicy. "+
+		"To delete its archived messages first, %s", how)
+}
+
 // showArchive adds the attributes about the rewind window to those that are stored.
 func (c call) showArchive(t *api.Topic, all map[string]string) {
 	if t.Rewind == 0 {

@@ -11,6 +11,7 @@ import (
 var (
 	invalidParameter   = awscall.NewErrorType("InvalidParameter", http.StatusBadRequest)
 	invalidAttribute   = awscall.NewErrorType("ParameterValueInvalid", http.StatusBadRequest) // of a message
+	invalidState       = awscall.NewErrorType("InvalidState", http.StatusBadRequest)
 	validationError    = awscall.NewErrorType("ValidationError", http.StatusBadRequest)
 	batchTooLong       = awscall.NewErrorType("BatchRequestTooLong", http.StatusBadRequest)
 	tagLimit           = awscall.NewErrorType("TagLimitExceeded", http.StatusBadRequest)

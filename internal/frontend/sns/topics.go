@@ -108,8 +108,11 @@ func (c call) compareTopic(t *topic, in *createTopicInput, change *topicChange) 
 
 func (c call) deleteTopic(ctx context.Context, in *topicInput) error {
 	t, err := c.topicAt(ctx, in.TopicARN)
-	if err == nil {
-		err = c.Backend().ForceDeleteTopic(ctx, t.target)
+	if err != nil {
+		return ignoreNotFound(err)
 	}
-	return ignoreNotFound(err)
+	if t.Rewind > 0 {
+		return archiveInUse(t.Topic)
+	}
+	return ignoreNotFound(c.Backend().ForceDeleteTopic(ctx, t.target))
 }
