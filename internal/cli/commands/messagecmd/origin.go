@@ -15,7 +15,8 @@ func describeOrigin(m *client.PeekedMessage) string {
 	if m.Origin == nil {
 		return "-"
 	}
-	name, how := cmp.Or(m.Origin.Source.Name(), unnamedSource(m.Origin.QueueID)), deadLetterReasonText(m.Origin)
+	name := cmp.Or(m.Origin.Source.Name(), unnamedSource(m.Origin.QueueID))
+	how := deadLetterReasonText(m.Origin, output.MaxErrorChars)
 	name = api.WithDestination(name, m.Origin.Source.Destination)
 	if strings.HasPrefix(how, "after") {
 		return name + " " + how
@@ -26,8 +27,8 @@ func describeOrigin(m *client.PeekedMessage) string {
 // unnamedSource describes a source whose name the server does not return. The server does not reveal which of the two reasons applies.
 func unnamedSource(id string) string { return id + " (deleted or hidden)" }
 
-// deadLetterReasonText says why a message was dead-lettered.
-func deadLetterReasonText(o *client.Origin) string {
+// deadLetterReasonText says why a message was dead-lettered, with up to errorChars of the consumer's error.
+func deadLetterReasonText(o *client.Origin, errorChars int) string {
 	if o == nil {
 		return "-"
 	}
@@ -43,7 +44,7 @@ func deadLetterReasonText(o *client.Origin) string {
 		how = "rejected by a consumer " + how
 	}
 	if o.Error != "" {
-		how += ": " + output.OneLine(o.Error, output.MaxErrorChars)
+		how += ": " + output.OneLine(o.Error, errorChars)
 	}
 	return how
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -33,6 +32,8 @@ func Receive(a *app.App) *cobra.Command {
 			"the queue's visibility timeout. Then they become ready again, unless they were deleted with --delete or with cmq delete.\n" +
 			"To keep a message in flight for longer, use cmq extend. To make it ready again now, use cmq release.\n" +
 			"-o json prints one JSON object per line. The exit code is 3 if there was no message.\n\n" +
+			"The table shows the beginning of each body. With --delete, it has whole bodies, headers and attributes,\n" +
+			"with control characters escaped. To save messages so that cmq send can read them again, use -o json.\n\n" +
 			"--body adds a newline to each body. To copy bodies byte for byte through a pipe, use --raw for one message and --null for many; see\n" +
 			"the examples.\n\n" +
 			"--follow keeps receiving until Ctrl-C (exit code 130) or SIGTERM (exit code 0). With --exec, a shell runs COMMAND for each message,\n" +
@@ -98,7 +99,7 @@ func Receive(a *app.App) *cobra.Command {
 			return r.handler.run(cmd, a, args[0], r.workerConfig(a))
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			r.ids = shownIDs(ctx, a, c, api.MsgID.UUID)
+			r.table = receiveTable{ids: shownIDs(ctx, a, c, api.MsgID.UUID), whole: r.delete}
 			q := c.Queue(args[0])
 			if r.follow {
 				return r.runFollow(ctx, a, q)
@@ -114,9 +115,7 @@ type receiveOptions struct {
 	wait, lock     time.Duration
 	delete, bodies bool
 	raw, null      bool // output formats that print only bodies
-	ids            idFormat
-	showOrigin     bool         // the first batch had dead letters, so the table has a column for the reason
-	fields         fieldColumns // for the keys and attributes that the first batch had
+	table          receiveTable
 
 	follow      bool
 	command     string
@@ -190,7 +189,7 @@ func (r *receiveOptions) runFollow(ctx context.Context, a *app.App, q *client.Qu
 		if r.max > 0 {
 			limit = min(r.max-got, limit)
 		}
-		n, err := r.receiveBatch(ctx, a, q, limit, r.wait, got == 0)
+		n, err := r.receiveBatch(ctx, a, q, limit, r.wait)
 		got += n
 		switch {
 		case ctx.Err() != nil:
@@ -214,7 +213,7 @@ func (r *receiveOptions) runFollow(ctx context.Context, a *app.App, q *client.Qu
 // run receives up to --limit messages in batches. Only the first request waits for messages.
 func (r *receiveOptions) run(ctx context.Context, a *app.App, q *client.Queue) error {
 	for got, wait := 0, r.wait; got < r.max; wait = 0 {
-		n, err := r.receiveBatch(ctx, a, q, min(r.max-got, client.MaxBatch), wait, got == 0)
+		n, err := r.receiveBatch(ctx, a, q, min(r.max-got, client.MaxBatch), wait)
 		if errors.Is(err, client.ErrNoMessage) && got > 0 {
 			return nil
 		}
@@ -227,12 +226,14 @@ func (r *receiveOptions) run(ctx context.Context, a *app.App, q *client.Queue) e
 }
 
 // receiveBatch receives up to limit messages, prints them, and deletes them if --delete is set. It returns their number.
-func (r *receiveOptions) receiveBatch(ctx context.Context, a *app.App, q *client.Queue, limit int, wait time.Duration, first bool) (int, error) {
+func (r *receiveOptions) receiveBatch(
+	ctx context.Context, a *app.App, q *client.Queue, limit int, wait time.Duration,
+) (int, error) {
 	messages, err := q.ReceiveWith(ctx, client.ReceiveOptions{Max: limit, Wait: wait, Visibility: r.lock})
 	if err != nil {
 		return 0, err
 	}
-	if err := r.print(a, messages, first); err != nil {
+	if err := r.print(a, messages); err != nil {
 		_ = q.BatchRelease(ctx, handlesOf(messages)) // they were not printed; if the release fails, they become visible when their locks expire
 		return 0, err
 	}
@@ -275,14 +276,12 @@ func viewOfMessage(m *client.Message) messageView {
 		NextVisible: m.NextVisible.UTC(), DequeueCount: m.DequeueCount, originView: viewOfOrigin(m.Origin)}
 }
 
-func (r *receiveOptions) print(a *app.App, messages []client.Message, first bool) error {
+func (r *receiveOptions) print(a *app.App, messages []client.Message) error {
 	if i := slices.IndexFunc(messages, func(m client.Message) bool { return r.null && strings.Contains(m.Body, "\x00") }); i >= 0 {
 		return fmt.Errorf("message %s contains a NUL byte, which --null uses to separate messages; the message stays in the queue. Use -o json and cmq send --jsonl", messages[i].ID)
 	}
-	var rows [][]string
-	if first {
-		r.fields = fieldColumnsFor(messages)
-		r.showOrigin = slices.ContainsFunc(messages, func(m client.Message) bool { return m.Origin != nil })
+	if !r.bodies && a.Output != "json" {
+		return r.table.write(a.Stdout, messages)
 	}
 	for _, m := range messages {
 		var err error
@@ -293,32 +292,14 @@ func (r *receiveOptions) print(a *app.App, messages []client.Message, first bool
 			_, err = io.WriteString(a.Stdout, m.Body+"\x00")
 		case r.bodies:
 			_, err = fmt.Fprintln(a.Stdout, m.Body)
-		case a.Output == "json":
-			err = output.JSONLine(a.Stdout, viewOfMessage(&m))
 		default:
-			row := []string{r.ids.of(&m), m.Handle, strconv.Itoa(m.DequeueCount), m.Enqueued.Format(time.RFC3339), bodyCell(m.Body)}
-			if r.showOrigin {
-				row = slices.Insert(row, 4, deadLetterReasonText(m.Origin))
-			}
-			row = slices.Insert(row, len(row)-1, r.fields.cells(&m)...)
-			rows = append(rows, row)
+			err = output.JSONLine(a.Stdout, viewOfMessage(&m))
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if rows == nil {
-		return nil
-	}
-	header := []string{"id", "handle", "receives", "sent", "body"}
-	if r.showOrigin {
-		header = slices.Insert(header, 4, "dead-lettered")
-	}
-	header = slices.Insert(header, len(header)-1, r.fields.titles()...)
-	if !first {
-		header = nil
-	}
-	return output.Table(a.Stdout, header, rows)
+	return nil
 }
 
 func (r receiveOptions) ack(ctx context.Context, q *client.Queue, messages []client.Message) error {

@@ -33,20 +33,32 @@ type fieldColumns []fieldColumn
 
 // fieldColumnsFor returns a column for each field that at least one of the messages has.
 func fieldColumnsFor(messages []client.Message) fieldColumns {
-	short := func(text api.JSONText) string { return output.OneLine(string(text), output.MaxHeaderChars) }
-	all := fieldColumns{
+	return slices.Concat(keyColumns(output.MaxHeaderChars), envelopeColumns()).neededFor(messages, nil)
+}
+
+// keyColumns returns the columns for a message's own fields. Headers and attributes are truncated after maxChars.
+func keyColumns(maxChars int) fieldColumns {
+	short := func(text api.JSONText) string { return output.OneLine(string(text), maxChars) }
+	return fieldColumns{
 		{"group", func(r *api.MessageRecord) string { return r.GroupID }, "-"},
 		{"dedup id", func(r *api.MessageRecord) string { return r.DedupID }, "-"},
 		{"priority", func(r *api.MessageRecord) string { return r.Priority }, "normal"},
 		{"headers", func(r *api.MessageRecord) string { return short(r.Headers) }, "-"},
 		{"attributes", func(r *api.MessageRecord) string { return short(r.Attributes) }, "-"},
 		{"system attributes", func(r *api.MessageRecord) string { return short(r.System) }, "-"},
-		{"subject", envelopeSubject, "-"},
-		{"sns attributes", envelopeAttributes, "-"},
 	}
+}
+
+func envelopeColumns() fieldColumns {
+	return fieldColumns{{"subject", envelopeSubject, "-"}, {"sns attributes", envelopeAttributes, "-"}}
+}
+
+// neededFor removes the columns that none of the messages has, except those whose titles are in keep.
+func (columns fieldColumns) neededFor(messages []client.Message, keep []string) fieldColumns {
 	records := output.Map(messages, func(m client.Message) api.MessageRecord { return recordOf(&m) })
-	return slices.DeleteFunc(all, func(c fieldColumn) bool {
-		return !slices.ContainsFunc(records, func(r api.MessageRecord) bool { return c.value(&r) != "" })
+	return slices.DeleteFunc(columns, func(c fieldColumn) bool {
+		used := slices.ContainsFunc(records, func(r api.MessageRecord) bool { return c.value(&r) != "" })
+		return !used && !slices.Contains(keep, c.title)
 	})
 }
 
