@@ -149,8 +149,8 @@ func TestCommandsNameWhatTheyDeleteFromARewindWindow(t *testing.T) {
 		"The 3 message(s) in its rewind window will be deleted.")
 	require.Contains(t, n.said(exit.OK, "topics: {}", "apply -f - --prune --dry-run"),
 		"delete topic events (3 messages: 3 kept for a rewind)")
-	require.Contains(t, n.says("topic set events --rewind 1d"),
-		"has 3 message(s) in its rewind window; a window of 24h deletes 1 at once, and a running replay misses those")
+	require.Contains(t, n.says("topic set events --rewind 1d --yes"),
+		"has 3 message(s) in its rewind window; a window of 24h deletes up to 1 at once, and a running replay")
 	require.Equal(t, "one\ntwo\n", n.says("subscription peek events .history --body"))
 
 	n.says("subscription create events shop --agent plant --http http://127.0.0.1/")
@@ -205,7 +205,7 @@ func TestApplyStartsOnlyANewSubscriptionWithAReplay(t *testing.T) {
 	exported := n.says("export")
 	require.Contains(t, exported, "rewind: 168h")
 	require.NotContains(t, exported, "from:")
-	require.Contains(t, n.said(exit.OK, file("rewind: 0s,", "1d"), "apply -f -"), "a window of 0s deletes 3 at once")
+	require.Contains(t, n.said(exit.OK, file("rewind: 0s,", "1d"), "apply -f - --yes"), "of 0s deletes up to 3 at once")
 	require.NotContains(t, n.says("export"), "rewind:")
 }
 

@@ -38,3 +38,33 @@ func TestNewResourcesHaveSafeDefaultsAndRiskyChangesAreExplained(t *testing.T) {
 		require.Regexp(t, `Messages in \S+: 1\..* next message expires at`, page, form)
 	}
 }
+
+func TestChangeThatDeletesMessagesNeedsTheName(t *testing.T) {
+	t.Parallel()
+	s, ctx := open(t).signInWithBothKeys(), t.Context()
+	s.postAccepted("new-queue", "name", "kept", "rewindSeconds", "1h")
+	q := s.client.Queue("kept")
+	const path = "queue/kept/settings"
+	harmless := s.postAccepted(path, "rewindSeconds", "0s")
+	require.Contains(t, harmless, `<input type="hidden" name="confirm">`)
+
+	_, err := q.Send(ctx, "a")
+	require.NoError(t, err)
+	received, err := q.ReceiveWith(ctx, client.ReceiveOptions{Max: 1})
+	require.NoError(t, err)
+	require.NoError(t, q.Delete(ctx, received[0].Handle))
+	rewindable := func() int64 {
+		at, err := q.Attributes(ctx)
+		require.NoError(t, err)
+		return at.RewindMsgNum
+	}
+	for _, typed := range []string{"", "yes"} {
+		_, page := s.submit(harmless, path, "confirm", typed)
+		require.Contains(t, page, "The shorter window deletes up to 1 of them")
+		require.Contains(t, page, `<input name="confirm" required`)
+		require.EqualValues(t, 1, rewindable())
+	}
+	s.confirm("", path, "rewindSeconds", "30m")
+	s.confirm("kept", path, "rewindSeconds", "0s")
+	require.Zero(t, rewindable())
+}

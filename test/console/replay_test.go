@@ -26,7 +26,7 @@ func (s *testConsole) withRewindWindow(bodies ...string) (ids []string) {
 }
 
 func (s *testConsole) changeWindow(from, to string) {
-	s.confirm("", "topic/t1/settings", "was.rewindSeconds", from, "rewindSeconds", to)
+	s.confirm("t1", "topic/t1/settings", "was.rewindSeconds", from, "rewindSeconds", to)
 }
 
 // subscribeAbsentAgent adds the subscription s1, which delivers nothing.
@@ -54,9 +54,9 @@ func TestRewindWindowIsSearchedAndDeletedFrom(t *testing.T) {
 	review := func(window string) string {
 		return s.postAccepted("topic/t1/settings", "was.rewindSeconds", "1d", "rewindSeconds", window)
 	}
-	require.Contains(t, review("0s"), "Messages in the rewind window: 2. Messages that expire at once: 2.")
-	require.Contains(t, review("1h"), "Messages in the rewind window: 2. Messages that expire at once: 0.")
-	require.NotContains(t, review("2d"), "expire at once")
+	require.Contains(t, review("0s"), "Messages in the rewind window of t1: 2. The shorter window deletes up to 2 ")
+	require.NotContains(t, review("1h"), "deletes up to")
+	require.NotContains(t, review("2d"), "deletes up to")
 	require.Contains(t, s.page("topic/t1/delete"), "Messages in the rewind window: 2.")
 
 	s.confirm("t1", path)

@@ -80,6 +80,8 @@ type form struct {
 	err    error // the error for the first invalid value that was read
 
 	notices func() []string // says which messages the changes endanger; may be nil
+	losses  func() []string // says which messages they delete at once; may be nil
+	deletes bool            // losses has returned some; review sets it before it calls notices
 }
 
 // form merges the submitted values into the current settings.
@@ -202,7 +204,7 @@ func (f *form) flags() (text string) {
 }
 
 // review shows the changes, and calls save after the user has confirmed them. If an edited setting has been changed concurrently, it
-// asks for confirmation again.
+// asks for confirmation again. If the changes delete messages, the user must type the name of the queue or topic.
 func (f *form) review(of, command string, save func() error) error {
 	if f.err != nil {
 		return f.err
@@ -222,10 +224,20 @@ func (f *form) review(of, command string, save func() error) error {
 	if len(c.Changes) == 0 {
 		return v.localizedError("form.unchanged")
 	}
-	if f.notices != nil && !v.confirming() {
-		c.Says = f.notices()
-		c.Harmless = len(c.Says) == 0
+	if f.losses != nil && !(v.confirming() && v.formValue("confirm") == of) {
+		c.Says = f.losses()
 	}
+	f.deletes = len(c.Says) > 0
+	if f.deletes {
+		c.Type = of
+	}
+	if f.deletes && v.formValue("confirm") == "" { // the review that the user has confirmed showed no loss yet
+		v.r.PostForm.Del("confirm")
+	}
+	if f.notices != nil && !v.confirming() {
+		c.Says = append(c.Says, f.notices()...)
+	}
+	c.Harmless = len(c.Says) == 0
 	if !v.confirmed(c) {
 		return nil
 	}

@@ -23,18 +23,23 @@ func retentionAfter(current time.Duration, seconds *int64) (retention time.Durat
 // queueNotices says how many messages expire because of a pause or a shorter retention, and when.
 func (v *pageRequest) queueNotices(q *queueHead, s *api.QueueSettings) []string {
 	retention, shorter := retentionAfter(q.Attributes.MsgRetention, s.MsgRetentionSeconds)
-	messages := q.Status.Active + q.Status.Inactive + q.Status.Delayed + q.Status.Prepared
-	if !s.Table().Find("paused").IsOn() && (!shorter || messages == 0) {
+	b := v.queueBacklog(q)
+	if !s.Table().Find("paused").IsOn() && (!shorter || b.Messages == 0) {
 		return nil
 	}
+	search, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
+	defer cancel()
+	return []string{v.expiryText(search, q.Name, b, retention)}
+}
+
+func (v *pageRequest) queueBacklog(q *queueHead) *expiry.Backlog {
+	messages := q.Status.Active + q.Status.Inactive + q.Status.Delayed
 	b := &expiry.Backlog{Messages: messages, Oldest: q.Status.MinMsgTime}
 	b.Peek = func(_ context.Context, look api.Peek) ([]expiry.Message, *api.Position, error) {
 		look.Max = v.config.Limits.BatchEntries
 		return expiryPage(v.callAndWait(frontend.PeekMessage, q.Name, &look))
 	}
-	search, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
-	defer cancel()
-	return []string{v.expiryText(search, q.Name, b, retention, shorter)}
+	return b
 }
 
 // topicNotices is queueNotices for the subscriptions of a topic. It also names the queues that become too small.
@@ -43,10 +48,7 @@ func (v *pageRequest) topicNotices(t *topicHead, s *api.TopicSettings) (notices 
 	if !shorter && s.MaxMsgSize == nil {
 		return nil
 	}
-	list, err := v.subscriptions(t)
-	if err != nil && shorter {
-		return []string{v.t("expiry.unknown", t.Name)}
-	}
+	list, _ := v.subscriptions(t) // the notices are optional
 	search, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
 	defer cancel()
 	for _, one := range list {
@@ -56,10 +58,7 @@ func (v *pageRequest) topicNotices(t *topicHead, s *api.TopicSettings) (notices 
 		if !shorter {
 			continue
 		}
-		switch row, err := v.subscriptionNamed(t, one.Name); {
-		case err != nil:
-			notices = append(notices, v.t("expiry.unknown", one.Name))
-		case row.stored() > 0:
+		if row, err := v.subscriptionNamed(t, one.Name); err == nil && row.stored() > 0 {
 			notices = append(notices, v.subscriptionExpiry(search, t, row, retention))
 		}
 	}
@@ -138,21 +137,18 @@ func (v *pageRequest) subscriptionExpiry(
 ) string {
 	name := t.Name + "/" + s.Name
 	b := v.subscriptionBacklog(name, s.stored())
-	text := v.expiryText(ctx, subscriptionLabel(name, s.Destination()), b, retention, retention < t.MsgRetention)
+	text := v.expiryText(ctx, subscriptionLabel(name, s.Destination()), b, retention)
 	if s.Push.DeadLetter != 0 {
 		text += " " + v.t("expiry.deadLetters")
 	}
 	return text
 }
 
-func (v *pageRequest) expiryText(ctx context.Context, name string, b *expiry.Backlog, retention time.Duration, shorter bool) string {
+func (v *pageRequest) expiryText(ctx context.Context, name string, b *expiry.Backlog, retention time.Duration) string {
 	f := b.Forecast(ctx, v.config.Clock.Now(), retention)
 	kept := v.catalog.localDuration(formatShortDuration(int64(retention / time.Second)))
 	text := v.t("expiry.backlog", name, formatNumber(f.Messages), kept)
-	if shorter && f.Partial {
-		return text + " " + v.t("expiry.between", formatNumber(f.AtOnce), formatNumber(f.Messages))
-	}
-	if shorter || f.AtOnce > 0 {
+	if f.AtOnce > 0 {
 		text += " " + v.t("expiry.atOnce", formatNumber(f.AtOnce))
 	}
 	if !f.Next.IsZero() {

@@ -6,9 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
-	"github.com/opencmq/cmq/internal/ops/expiry"
 )
 
 // windowHead is subscriptionHead for the messages in a topic's rewind window, which have the pages of a subscription's.
@@ -48,34 +46,6 @@ func (v *pageRequest) windowCount(t *topicHead) string {
 		return formatNumber(status.Messages)
 	}
 	return "?"
-}
-
-// windowNotices says how many messages a shorter rewind window deletes.
-func (v *pageRequest) windowNotices(t *topicHead, s *api.TopicSettings) []string {
-	window, shorter := retentionAfter(t.Rewind, s.RewindSeconds)
-	if !shorter {
-		return nil
-	}
-	status := v.windowStatus(t)
-	switch {
-	case status == nil:
-		return []string{v.t("window.unknown")}
-	case status.Messages == 0:
-		return nil
-	}
-	f := expiry.Forecast{Messages: status.Messages, AtOnce: status.Messages}
-	if window > 0 {
-		search, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
-		defer cancel()
-		b := v.subscriptionBacklog(t.Name+"/"+frontend.HistoryName, status.Messages)
-		b.Oldest = status.Oldest
-		f = b.Forecast(search, v.config.Clock.Now(), window)
-	}
-	lost := v.t("expiry.atOnce", formatNumber(f.AtOnce))
-	if f.Partial {
-		lost = v.t("expiry.between", formatNumber(f.AtOnce), formatNumber(f.Messages))
-	}
-	return []string{v.t("window.messages", formatNumber(f.Messages)) + " " + lost + " " + v.t("window.shorter")}
 }
 
 // CannotReplay is about starting and cancelling the replay of the subscription t.Sub.

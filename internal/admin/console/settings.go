@@ -134,8 +134,12 @@ func (v *pageRequest) setQueue(q *queueHead) error {
 	} else if d != nil {
 		command += formatFlags("dead-letter", d.Queue, "max-receives", f.value("receives"), "max-ttl", f.value("age"))
 	}
-	f.notices = func() []string {
-		notices := append(v.queueNotices(q, &settings), v.rateNotices(q.Attributes.Dedup, &settings)...)
+	f.losses = func() []string { return v.queueLosses(q, &settings) }
+	f.notices = func() (notices []string) {
+		if !f.deletes {
+			notices = v.queueNotices(q, &settings)
+		}
+		notices = append(notices, v.rateNotices(q.Attributes.Dedup, &settings)...)
 		if settings.DelaySeconds != nil && *settings.DelaySeconds > 0 {
 			notices = append(notices, v.queueDelayNotices(q)...)
 		}

@@ -209,7 +209,14 @@ func (v *pageRequest) setTopic(t *topicHead) error {
 	if err := v.caller.SetRequestTags(table.Find("tags")); err != nil {
 		return err
 	}
-	f.notices = func() []string { return append(v.windowNotices(t, &settings), v.topicNotices(t, &settings)...) }
+	f.losses = func() []string { return v.topicLosses(t, &settings) }
+	f.notices = func() []string {
+		undescribed := settings
+		if f.deletes {
+			undescribed.MsgRetentionSeconds = nil
+		}
+		return v.topicNotices(t, &undescribed)
+	}
 	return f.review(t.Name, "cmq topic set "+t.Name+siteFlags(settings.SiteMode), func() error {
 		return v.authorizedCall(frontend.SetTopicAttributes, t.Name, func(ctx context.Context, to frontend.Target) error {
 			if err := v.config.Backend.CompleteTopic(to, &settings); err != nil {

@@ -46,6 +46,20 @@ func (a *App) Confirm(ctx context.Context, thing, name, verb string) error {
 	return a.ConfirmWord(ctx, fmt.Sprintf("Type the %s's name to %s it: ", thing, verb), name)
 }
 
+// ConfirmLoss asks the user to type word before a change of settings deletes messages in the cluster at address.
+// Without a terminal it refuses at once. The question depends on the stored messages, so a script does not expect it:
+// reading would consume the script's own input, or wait forever.
+func (a *App) ConfirmLoss(ctx context.Context, address, word string) error {
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("nothing was done: %w", err)
+	}
+	if !a.Interactive {
+		return exit.Usagef("nothing was done, because the change may delete messages; to confirm that, add --yes")
+	}
+	fmt.Fprintf(a.Stderr, "The messages are deleted permanently. The address of the cluster is %s.\n", address)
+	return a.ConfirmWord(ctx, fmt.Sprintf("Type %q to continue: ", word), word)
+}
+
 // ConfirmWord prints a question, and returns an error unless the user types word.
 func (a *App) ConfirmWord(ctx context.Context, question, word string) error {
 	fmt.Fprint(a.Stderr, question)

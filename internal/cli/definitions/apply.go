@@ -57,6 +57,9 @@ func (p *Plan) Print(ctx context.Context) error {
 			return err
 		}
 	}
+	if len(p.Shortenings()) > 0 {
+		fmt.Fprintln(p.config.Stderr, "cmq: cmq apply asks before it deletes these messages; a script needs --yes")
+	}
 	return nil
 }
 

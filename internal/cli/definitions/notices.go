@@ -27,12 +27,15 @@ func (p *Plan) warnOfExpiry(ctx context.Context, want *Set) {
 			change.Retention = want.topics[api.FoldName(s.topic)].settings.MsgRetention
 			p.warnings = append(p.warnings, change.OfSubscriptions(ctx, c.Topic(s.topic), s.storedName)...)
 		}
-		switch s.kind {
-		case "queue":
+		if s.kind == "topic" {
+			p.warnings = append(p.warnings, change.OfWindow(s.def.name, s.before)...)
+		}
+		switch {
+		case len(s.losses) > 0: // findLosses has described the step
+		case s.kind == "queue":
 			p.warnings = append(p.warnings, change.OfQueue(ctx, c.Queue(s.def.name))...)
-		case "topic":
+		case s.kind == "topic":
 			p.warnings = append(p.warnings, change.OfSubscriptions(ctx, c.Topic(s.def.name))...)
-			p.warnings = append(p.warnings, change.OfWindow(ctx, c.Topic(s.def.name))...)
 		}
 	}
 }

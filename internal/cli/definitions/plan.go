@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/advice"
+	"github.com/opencmq/cmq/internal/cli/notice"
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/settings"
 )
@@ -36,7 +37,9 @@ type planStep struct {
 	paused     *bool
 	retention  time.Duration
 	window     *time.Duration
-	storedName string // of a subscription, which the file may name differently
+	before     notice.Periods
+	losses     []string // what retention and window delete at once; see findLosses
+	storedName string   // of a subscription, which the file may name differently
 
 	move       *client.Subscription // the change, if it gives a subscription another URL
 	replayFrom time.Time            // the start of a new subscription; zero if it has none
@@ -147,6 +150,7 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 	p.warnOfSmallQueues(ctx, want, current)
 	p.warnOfSkippedDelays(ctx, want, current)
 	p.warnOfLowRates(want, current)
+	p.findLosses(ctx)
 	p.warnOfExpiry(ctx, want)
 	p.warnOfNewURLs(ctx)
 	p.warnOfReplays(ctx, want)
@@ -256,6 +260,9 @@ func (p *Plan) queue(q *queueDefinition, want, current *Set) *planStep {
 	}
 	s.verb, s.changes = "change", differences(change.list(), old.list())
 	s.paused, s.retention = change.settings.Paused, settings.DerefOrZero(change.settings.MsgRetention)
+	s.window = change.settings.Rewind
+	s.before.Retention = settings.DerefOrZero(old.settings.MsgRetention)
+	s.before.Window = settings.DerefOrZero(old.settings.Rewind)
 	change.settings.AWSRules = rules
 	s.run = func(ctx context.Context, c *client.Client) error {
 		return setQueue(ctx, c.Queue(old.name), change.settings)
@@ -397,6 +404,7 @@ func (p *Plan) topic(t, old *topicDefinition) *planStep {
 	s.verb, s.changes = "change", differences(change.list(), old.list())
 	s.retention = change.settings.MsgRetention
 	s.window = change.settings.Rewind
+	s.before = notice.Periods{Retention: old.settings.MsgRetention, Window: settings.DerefOrZero(old.settings.Rewind)}
 	s.run = func(ctx context.Context, c *client.Client) error {
 		return c.Topic(old.name).SetAttributes(ctx, change.settings)
 	}

@@ -27,14 +27,14 @@ func flagGroups(path string) []group {
 		return []group{
 			{"Delivery", "visibility-timeout delay polling-wait retry-delay max-retry-delay paused sqs-extensions"},
 			{"Dead letters", "dead-letter max-receives max-ttl awaited-dead-letter no-dead-letter"},
-			{"Retention and limits", "retention rewind max-size max-messages max-in-flight"},
+			{"Retention and limits", "retention rewind yes max-size max-messages max-in-flight"},
 			{"Order and groups", "fifo max-in-flight-per-group max-groups shards"},
 			{"Deduplication", "dedup-window dedup-* max-dedup-ids"},
 			{"Transactions", "transactional first-query max-queries"},
 			sites, metadata,
 		}
 	case "cmq topic create", "cmq topic set":
-		return []group{{"Messages", "filter retention rewind max-size"},
+		return []group{{"Messages", "filter retention rewind yes max-size"},
 			{"Order and deduplication", "fifo dedup-*"}, sites, metadata}
 	case "cmq subscription create", "cmq subscription set":
 		return []group{
@@ -106,7 +106,7 @@ func flagGroups(path string) []group {
 		}
 	case "cmq dev":
 		return []group{
-			{"Cluster and data", "nodes data-dir in-memory apply demo"},
+			{"Cluster and data", "nodes data-dir in-memory apply yes demo"},
 			{"Access", "any-aws-key secret-* tls push-allow"},
 			{"Addresses", "http-addr tcp-addr admin-addr peer-addr"},
 			{"Printing", "curl log-level"},

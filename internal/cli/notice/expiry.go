@@ -17,7 +17,7 @@ import (
 type Change struct {
 	Pause     bool
 	Retention time.Duration  // 0: it stays as it is
-	Window    *time.Duration // the rewind window of a topic; nil: it stays as it is
+	Window    *time.Duration // the rewind window; nil: it stays as it is
 	Now       func() time.Time
 }
 
@@ -34,7 +34,7 @@ func (c Change) OfQueue(ctx context.Context, q *client.Queue) []string {
 		return unknown(subject, err)
 	}
 	b := &expiry.Backlog{Oldest: at.MinMsgTime, Peek: peekWith(q.Peek)}
-	b.Messages = at.ActiveMsgNum + at.InactiveMsgNum + at.DelayMsgNum + at.PreparedMsgNum
+	b.Messages = at.ActiveMsgNum + at.InactiveMsgNum + at.DelayMsgNum
 	search, cancel := context.WithTimeout(ctx, expiry.SearchTime)
 	defer cancel()
 	return c.describe(search, subject, b, at.MsgRetention)
@@ -63,10 +63,7 @@ func (c Change) OfSubscriptions(ctx context.Context, t *client.Topic, names ...s
 			notices = append(notices, unknown(subject, err)...)
 			continue
 		}
-		b := &expiry.Backlog{Messages: at.MsgCount + at.FailedMessages, OfSubscription: true}
-		b.Peek = peekWith(func(ctx context.Context, o client.PeekOptions) (*client.PeekPage, error) {
-			return t.Peek(ctx, name, o)
-		})
+		b := subscriptionBacklog(t, name, at.MsgCount+at.FailedMessages)
 		for _, text := range c.describe(search, subject, b, topic.MsgRetention) {
 			if dead := at.Push.DeadLetter; dead != nil && *dead != "" {
 				text += "; expired messages go to the dead-letter queue " + *dead
@@ -75,6 +72,11 @@ func (c Change) OfSubscriptions(ctx context.Context, t *client.Topic, names ...s
 		}
 	}
 	return notices
+}
+
+func subscriptionBacklog(t *client.Topic, name string, messages int64) *expiry.Backlog {
+	peek := func(ctx context.Context, o client.PeekOptions) (*client.PeekPage, error) { return t.Peek(ctx, name, o) }
+	return &expiry.Backlog{Messages: messages, OfSubscription: true, Peek: peekWith(peek)}
 }
 
 func unknown(subject string, err error) []string {
@@ -93,10 +95,7 @@ func (c Change) describe(ctx context.Context, subject string, b *expiry.Backlog,
 	if c.Pause {
 		text += ", also while it is paused"
 	}
-	if shortens && f.Partial {
-		return []string{fmt.Sprintf("%s; between %d and %d expire at once", text, f.AtOnce, f.Messages)}
-	}
-	if shortens || f.AtOnce > 0 {
+	if f.AtOnce > 0 {
 		text += fmt.Sprintf("; %d expire at once", f.AtOnce)
 	}
 	switch rest := f.Messages - f.AtOnce; {

@@ -2,14 +2,12 @@ package notice
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"time"
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/output"
-	"github.com/opencmq/cmq/internal/ops/expiry"
 )
 
 // Replay says what a replay from this time means for the subscription's other messages, and whether the history begins
@@ -59,37 +57,10 @@ func ReplayWait(reason string) (text string, advice []string) {
 	return output.OneLine(reason, output.MaxErrorChars), nil
 }
 
-// OfWindow says what the topic's new rewind window deletes, or changes for publishers.
-func (c Change) OfWindow(ctx context.Context, t *client.Topic) []string {
-	if c.Window == nil {
+// OfWindow says what a topic's first rewind window changes for publishers.
+func (c Change) OfWindow(topic string, current Periods) []string {
+	if c.Window == nil || *c.Window == 0 || current.Window > 0 {
 		return nil
 	}
-	subject, window := "topic "+t.Name(), *c.Window
-	at, err := t.Attributes(ctx)
-	switch {
-	case err != nil:
-		return []string{fmt.Sprintf("%s: a shorter rewind window deletes messages, but they cannot be counted: %v",
-			subject, err)}
-	case at.Rewind == 0 && window > 0:
-		return []string{subject + ": with a rewind window, a publish succeeds even if no subscription matches it"}
-	case window >= at.Rewind || at.RewindMsgNum == 0:
-		return nil
-	}
-	deleted := fmt.Sprint(at.RewindMsgNum)
-	if window > 0 {
-		b := &expiry.Backlog{Messages: at.RewindMsgNum, Oldest: at.OldestRewind, OfSubscription: true}
-		b.Peek = peekWith(func(ctx context.Context, o client.PeekOptions) (*client.PeekPage, error) {
-			return t.Peek(ctx, client.TopicHistory, o)
-		})
-		search, cancel := context.WithTimeout(ctx, expiry.SearchTime)
-		defer cancel()
-		f := b.Forecast(search, c.Now(), window)
-		deleted = fmt.Sprint(f.AtOnce)
-		if f.Partial {
-			deleted = fmt.Sprintf("between %d and %d", f.AtOnce, f.Messages)
-		}
-	}
-	return []string{fmt.Sprintf("%s has %d message(s) in its rewind window; a window of %s deletes %s at once, "+
-		"and a running replay misses those that it has not read yet",
-		subject, at.RewindMsgNum, output.Duration(window), deleted)}
+	return []string{"topic " + topic + ": with a rewind window, a publish succeeds even if no subscription matches it"}
 }

@@ -1,5 +1,5 @@
 // Package expiry forecasts how many messages of a queue or subscription expire under a retention, and when. The commands
-// and the console show that for a pause and for a shorter retention.
+// and the console show that for a pause and for a shorter retention. They ask before a change that has a Loss.
 //
 // A forecast goes by the times that a peek shows. It can be too early, for example for a message that a job has moved.
 package expiry
@@ -30,11 +30,12 @@ func (m Message) retainedFrom() time.Time {
 	return time.UnixMilli(max(m.Sent.UnixMilli(), api.DueTimeOf(m.At.Lane)))
 }
 
-// Backlog is the messages of a queue or a subscription.
+// Backlog is the messages of a queue or a subscription, without the prepared ones, which never expire.
 type Backlog struct {
 	Messages       int64
 	Oldest         time.Time // the earliest send time; zero if it is unknown
 	OfSubscription bool
+	OfQueueWindow  bool // the deleted messages that a queue keeps for a rewind
 	// Peek returns a page of the messages that State, Since, Until and From select, and where the next page begins.
 	Peek func(context.Context, api.Peek) ([]Message, *api.Position, error)
 }
@@ -42,8 +43,7 @@ type Backlog struct {
 // Forecast says when the messages of a backlog expire, unless they are consumed before.
 type Forecast struct {
 	Messages int64
-	AtOnce   int64     // those that are older than the retention
-	Partial  bool      // the search has failed or timed out, so AtOnce is a lower bound
+	AtOnce   int64     // those that were found to be older than the retention
 	Next     time.Time // when the first of the others expires; zero if there is none, or if that is unknown
 }
 
@@ -61,26 +61,34 @@ func (b *Backlog) Forecast(ctx context.Context, now time.Time, retention time.Du
 			f.Next = end
 		}
 	}
-	cutoff := now.Add(-retention).Truncate(time.Second).Add(time.Second) // clients peek by whole seconds
+	cutoff := cutoffOf(now, retention)
 	noneIsOlder := !b.Oldest.Before(cutoff)
 	if !b.search(ctx, api.Peek{Since: cutoff.UnixMilli()}, headPages, add) && noneIsOlder {
 		add(Message{Sent: b.Oldest})
 	}
 	if !noneIsOlder {
-		f.Partial = !b.search(ctx, api.Peek{Until: cutoff.UnixMilli()}, 0, add)
+		b.search(ctx, api.Peek{Until: cutoff.UnixMilli()}, 0, add)
 	}
 	f.Messages = max(f.Messages, f.AtOnce)
 	return f
 }
 
+// cutoffOf returns a time before which every message of this age was sent. Clients peek by whole seconds.
+func cutoffOf(now time.Time, age time.Duration) time.Time {
+	return now.Add(-age).Truncate(time.Second).Add(time.Second)
+}
+
 // search visits up to maxPages pages for each state, or all if that is 0. It reports whether it has seen every match.
 func (b *Backlog) search(ctx context.Context, look api.Peek, maxPages int, visit func(Message)) (complete bool) {
-	// No message is visited twice. A delayed or prepared message never returns to its state, so those states come last.
+	// No message is visited twice. A delayed message never returns to its state, so that state comes last.
 	// The search remembers the locked messages, and those in delayed lanes, which may get new positions.
-	states := []api.State{api.StateLocked, api.StateReady, api.StateDelayed, api.StatePrepared}
+	states := []api.State{api.StateLocked, api.StateReady, api.StateDelayed}
 	locked, repeats := map[api.Position]bool{}, api.Repeats{}
 	if b.OfSubscription { // it keeps no deleted messages
 		states = []api.State{api.StateAll}
+	}
+	if b.OfQueueWindow {
+		states = []api.State{api.StateDeleted}
 	}
 	complete = true
 	for _, state := range states {

@@ -24,11 +24,15 @@ func TestForecastCountsFromSendOrDueTime(t *testing.T) {
 		return nil, nil, nil
 	}
 	require.Equal(t, Forecast{Messages: 4, AtOnce: 2, Next: ago(-3)}, b.Forecast(t.Context(), now, 5*time.Hour))
+	for hours, lost := range map[time.Duration]int64{0: 4, 2: 3, 5: 2, 10: 0} {
+		require.Equal(t, lost, b.Loss(t.Context(), now, hours*time.Hour), "%d hours", hours)
+	}
 
 	b.Oldest = ago(9)
 	b.Peek = func(context.Context, api.Peek) ([]Message, *api.Position, error) { return nil, nil, api.ErrBusy }
-	require.Equal(t, Forecast{Messages: 4, Partial: true}, b.Forecast(t.Context(), now, 5*time.Hour))
+	require.Equal(t, Forecast{Messages: 4}, b.Forecast(t.Context(), now, 5*time.Hour))
 	require.Equal(t, Forecast{Messages: 4, Next: ago(-1)}, b.Forecast(t.Context(), now, 10*time.Hour))
+	require.EqualValues(t, 4, b.Loss(t.Context(), now, 10*time.Hour), "a failed search excludes no loss")
 }
 
 func TestForecastCountsMessageOnceWhileItChanges(t *testing.T) {

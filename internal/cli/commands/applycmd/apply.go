@@ -46,7 +46,9 @@ func Apply(a *app.App) *cobra.Command {
 			"A trust rule has the flags of cmq trust add, and may have enabled: true or false.\n" +
 			"A missing user is created without permissions. A rule that gets wider keeps its credentials.\n" + trustHelp + "\n\n" +
 			"The whole file is checked against the cluster first: if a part of it cannot be applied, nothing is changed. Only settings that differ are\n" +
-			"changed, and nothing is deleted without --prune. If the command is interrupted, run it again to apply the rest.",
+			"changed. If the command is interrupted, run it again to apply the rest.\n\n" +
+			"The command asks before --prune deletes anything, and before a shorter retention or rewind deletes\n" +
+			"messages. --yes confirms both.",
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show what would be done; this also works while queues are unreachable")
@@ -131,12 +133,17 @@ func confirmDeletes(ctx context.Context, a *app.App, p *definitions.Plan, yes bo
 		return nil
 	}
 	deletions, err := p.Deletions(ctx)
-	if err != nil || len(deletions) == 0 {
+	shortenings := p.Shortenings()
+	all := slices.Concat(shortenings, deletions)
+	if err != nil || len(all) == 0 {
 		return err
 	}
-	fmt.Fprintln(a.Stderr, strings.Join(deletions, "\n"))
+	fmt.Fprintln(a.Stderr, strings.Join(all, "\n"))
+	word := fmt.Sprintf("delete %d", len(all))
+	if len(shortenings) > 0 {
+		return a.ConfirmLoss(ctx, a.DescribeEndpoints(), word)
+	}
 	fmt.Fprintf(a.Stderr, "Queues and subscriptions are deleted with all their messages. The address of the cluster is %s.\n",
 		a.DescribeEndpoints())
-	word := fmt.Sprintf("delete %d", len(deletions))
 	return a.ConfirmWord(ctx, fmt.Sprintf("Type %q to continue: ", word), word)
 }

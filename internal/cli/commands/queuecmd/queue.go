@@ -57,6 +57,7 @@ func queueSet(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "set NAME", Short: "change settings of a queue; flags that are not given change nothing", Args: cmdline.ExactArgs("NAME")}
 	s.AddFlags(cmd.Flags())
 	unbind := cmd.Flags().Bool("no-dead-letter", false, "remove the dead-letter policy")
+	yes := lossFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		settings, err := s.Values(cmd.Flags())
 		if err != nil {
@@ -73,6 +74,10 @@ func queueSet(a *app.App) *cobra.Command {
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			q := c.Queue(args[0])
+			notices, err := checkQueueChange(ctx, a, q, settings, *yes)
+			if err != nil {
+				return err
+			}
 			if *unbind {
 				err := q.UnbindDeadLetter(ctx)
 				if advice.IsServiceError(err, api.ErrDeadLetterNotExist) {
@@ -83,7 +88,6 @@ func queueSet(a *app.App) *cobra.Command {
 				}
 			}
 			if settings != (client.Settings{}) {
-				notices := queueChange(a, &settings).OfQueue(ctx, q)
 				if err := q.SetAttributes(ctx, settings); err != nil {
 					return err
 				}
@@ -116,8 +120,30 @@ func warnAboutLowRate(ctx context.Context, a *app.App, q *client.Queue, given *c
 	}
 }
 
-func queueChange(a *app.App, s *client.Settings) notice.Change {
-	return notice.Change{Pause: settings.DerefOrZero(s.Paused), Retention: settings.DerefOrZero(s.MsgRetention), Now: a.Now}
+// checkQueueChange gets a confirmation if the settings delete messages. Otherwise it returns their notices.
+func checkQueueChange(
+	ctx context.Context, a *app.App, q *client.Queue, s client.Settings, yes bool,
+) (notices []string, err error) {
+	change := notice.Change{
+		Pause: settings.DerefOrZero(s.Paused), Retention: settings.DerefOrZero(s.MsgRetention), Window: s.Rewind,
+		Now: a.Now,
+	}
+	current, err := currentPeriods(a, change, func(c *client.Client) (notice.Periods, error) {
+		at, err := c.Queue(q.Name()).Attributes(ctx)
+		if err != nil {
+			return notice.Periods{}, err
+		}
+		return notice.Periods{Retention: at.MsgRetention, Window: at.Rewind}, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	losses := change.LossesOfQueue(ctx, q, current)
+	if len(losses) == 0 {
+		return change.OfQueue(ctx, q), nil
+	}
+	set := func(c *client.Client) error { return c.Queue(q.Name()).SetAttributes(ctx, s) }
+	return nil, confirmLosses(ctx, a, losses, yes, q.Name(), set)
 }
 
 func printNotices(a *app.App, notices []string) {

@@ -88,6 +88,7 @@ func topicSet(a *app.App) *cobra.Command {
 	var s settings.Topic
 	cmd := &cobra.Command{Use: "set NAME", Short: "change settings of a topic; flags that are not given change nothing", Args: cmdline.ExactArgs("NAME")}
 	s.AddFlags(cmd.Flags(), settings.TopicTable().Changeable())
+	yes := lossFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		settings, err := s.Values(cmd.Flags())
 		if err != nil {
@@ -98,8 +99,10 @@ func topicSet(a *app.App) *cobra.Command {
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			t := c.Topic(args[0])
-			change := notice.Change{Retention: settings.MsgRetention, Window: settings.Rewind, Now: a.Now}
-			notices := append(change.OfSubscriptions(ctx, t), change.OfWindow(ctx, t)...)
+			notices, err := checkTopicChange(ctx, a, t, settings, *yes)
+			if err != nil {
+				return err
+			}
 			if err := t.SetAttributes(ctx, settings); err != nil {
 				return err
 			}
@@ -111,6 +114,30 @@ func topicSet(a *app.App) *cobra.Command {
 		})
 	}
 	return cmd
+}
+
+// checkTopicChange is checkQueueChange for a topic.
+func checkTopicChange(
+	ctx context.Context, a *app.App, t *client.Topic, s client.TopicSettings, yes bool,
+) (notices []string, err error) {
+	change := notice.Change{Retention: s.MsgRetention, Window: s.Rewind, Now: a.Now}
+	current, err := currentPeriods(a, change, func(c *client.Client) (notice.Periods, error) {
+		at, err := c.Topic(t.Name()).Attributes(ctx)
+		if err != nil {
+			return notice.Periods{}, err
+		}
+		return notice.Periods{Retention: at.MsgRetention, Window: at.Rewind}, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	notices = change.OfWindow(t.Name(), current)
+	losses := change.LossesOfTopic(ctx, t, current)
+	if len(losses) == 0 {
+		return append(notices, change.OfSubscriptions(ctx, t)...), nil
+	}
+	set := func(c *client.Client) error { return c.Topic(t.Name()).SetAttributes(ctx, s) }
+	return notices, confirmLosses(ctx, a, losses, yes, t.Name(), set)
 }
 
 func topicShow(a *app.App) *cobra.Command {

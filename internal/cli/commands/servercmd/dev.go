@@ -59,6 +59,7 @@ type devCluster struct {
 
 	anyAWSKey  string   // the value of --any-aws-key
 	applyFiles []string // the definition files to apply at the start
+	yes        bool     // applying them may delete messages without a confirmation
 
 	idSource, secretSource string // where the key's id and secret come from, for error messages
 
@@ -108,6 +109,7 @@ func Dev(a *app.App, start NodeStarter) *cobra.Command {
 	f.BoolVar(&d.curl, "curl", false, "also print example curl commands with signed requests")
 	f.StringArrayVar(&d.applyFiles, "apply", nil,
 		"`FILE` with queues and topics to create at the start, or - for standard input; repeat the flag to combine several files")
+	f.BoolVar(&d.yes, "yes", false, "with --apply: do not ask before a shorter retention or rewind deletes messages")
 	f.BoolVar(&d.demo, "demo", false, "create the queues of an example shop, and keep messages flowing through them")
 	f.StringVar(&d.dir, "data-dir", "cmq-data", "directory for all data (or CMQ_DATA_DIR)")
 	f.StringVar(&d.conf.HTTP.Addr, "http-addr", d.conf.HTTP.Addr, "address of node 1 for clients over HTTP")
@@ -229,7 +231,7 @@ func (d *devCluster) newRunner() *nodeRunner {
 
 // fillAndAnnounce creates what --apply and --demo ask for, and then calls announce. With --demo, it returns only after ctx has ended.
 func (d *devCluster) fillAndAnnounce(ctx context.Context, changes io.Writer, target devTarget, wanted *definitions.Set, announce func() error) error {
-	if err := applyDefinitions(ctx, d.app, changes, target, wanted); err != nil {
+	if err := d.applyDefinitions(ctx, changes, target, wanted); err != nil {
 		return err
 	}
 	if !d.demo {

@@ -3,6 +3,7 @@ package servercmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 
@@ -74,7 +75,9 @@ func readDefinitions(ctx context.Context, a *app.App, files []string) (*definiti
 }
 
 // applyDefinitions does the same as cmq apply --push-secrets, and writes each change to changes. It does nothing if want is nil.
-func applyDefinitions(ctx context.Context, a *app.App, changes io.Writer, target devTarget, want *definitions.Set) error {
+func (d *devCluster) applyDefinitions(
+	ctx context.Context, changes io.Writer, target devTarget, want *definitions.Set,
+) error {
 	if want == nil {
 		return nil
 	}
@@ -86,13 +89,18 @@ func applyDefinitions(ctx context.Context, a *app.App, changes io.Writer, target
 	plan, err := definitions.NewPlan(ctx, want, definitions.Config{
 		OverwriteSecrets: true, Development: true, Trust: target.trustRules(),
 		Client: c, NewDryRunClient: func() (*client.Client, error) { return target.client(client.WithDryRun()) },
-		Command: a.CommandLine(), Stdout: changes, Stderr: a.Stderr,
+		Command: d.app.CommandLine(), Stdout: changes, Stderr: d.app.Stderr,
 	})
 	if err != nil {
 		return err
 	}
 	if err := plan.CheckFeasible(); err != nil || plan.Empty() {
 		return err
+	}
+	if n := len(plan.Shortenings()); n > 0 && !d.yes {
+		if err := d.app.ConfirmLoss(ctx, target.endpoint, fmt.Sprintf("delete %d", n)); err != nil {
+			return err
+		}
 	}
 	return plan.Apply(ctx)
 }

@@ -72,7 +72,7 @@ func (d *devCluster) runInMemory(ctx context.Context, wanted *definitions.Set) e
 	target := d.target(node)
 	node.InMemory = &InMemory{
 		PublicAdmin: d.anyAWSKey == anyKeyFromAll,
-		AfterReset:  func(ctx context.Context) error { return applyDefinitions(ctx, d.app, io.Discard, target, wanted) },
+		AfterReset:  func(ctx context.Context) error { return d.applyDefinitions(ctx, io.Discard, target, wanted) },
 	}
 	return d.newRunner().run(ctx, options, func(ctx context.Context) error {
 		return d.fillAndAnnounce(ctx, changes, target, wanted, func() error { return d.announceInMemory(all, node) })

@@ -1,0 +1,38 @@
+package expiry
+
+import (
+	"context"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// Loss returns at most how many messages are deleted at once if they are kept only for period. It searches until ctx
+// ends, and counts all messages if the search is incomplete. So 0 means that no message is lost.
+//
+// It ignores Oldest, which can miss a message if there are many groups.
+func (b *Backlog) Loss(ctx context.Context, now time.Time, period time.Duration) int64 {
+	if b.Messages == 0 || period == 0 {
+		return b.Messages
+	}
+	var lost int64
+	complete := b.search(ctx, api.Peek{Until: cutoffOf(now, period).UnixMilli()}, 0, func(m Message) {
+		if !m.retainedFrom().Add(period).After(now) {
+			lost++
+		}
+	})
+	if !complete {
+		return b.Messages
+	}
+	return min(lost, b.Messages)
+}
+
+// SubscriptionLifetime returns the age at which a subscription deletes messages under a topic's retention. It is longer
+// with a dead-letter queue, which gets the messages that have only just expired. Failed messages never go there.
+func SubscriptionLifetime(retention time.Duration, hasDeadLetterQueue bool, failed int64) time.Duration {
+	var s api.Subscription
+	if hasDeadLetterQueue && failed == 0 {
+		s.Push.DeadLetter = 1 // any queue
+	}
+	return s.ShardAttributes(&api.Topic{MsgRetention: retention}).MsgRetention
+}
