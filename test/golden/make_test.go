@@ -58,6 +58,7 @@ var scenes = map[string]struct {
 	"level8-killed":     {(*maker).level8, api.Level8},
 	"level9-killed":     {(*maker).level9, api.Level9},
 	"full-site-killed":  {(*maker).fullSite, api.Level9},
+	"level10-killed":    {(*maker).level10, api.Level10},
 	defaultsScene:       {(*maker).defaults, api.Level9},
 }
 
