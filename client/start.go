@@ -115,7 +115,7 @@ func (q *Queue) start(ctx context.Context, kind OpKind, count int, cmd wire.Cmd,
 func (s *asyncCall) run() {
 	t, r := s.t, &s.call.Request
 	s.conn = t.pool.Ready(t.routes.cached(isPublish(r.Cmd), r.Name))
-	if s.conn != nil && s.conn.Start(s.ctx, s.call, t.c.timeout+s.wait) {
+	if s.conn != nil && checkFrameSize(s.action, r) == nil && s.conn.Start(s.ctx, s.call, t.c.timeout+s.wait) {
 		return
 	}
 	began := t.c.background.run(s.ctx, func(ctx context.Context) { s.endBackground(ctx, s.do(ctx)) })

@@ -209,6 +209,9 @@ func (t *tcpCarrier) do(ctx context.Context, action string, call *link.Call, wai
 }
 
 func (t *tcpCarrier) attempt(ctx context.Context, action string, call *link.Call, wait time.Duration) error {
+	if err := checkFrameSize(action, &call.Request); err != nil {
+		return err
+	}
 	to, err := t.routes.lookup(ctx, isPublish(call.Request.Cmd), call.Request.Name)
 	if err != nil {
 		return &TransportError{Endpoint: "tcp", Action: action, Err: err} // nothing was sent

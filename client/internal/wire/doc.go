@@ -49,6 +49,9 @@ const (
 	// MaxFrame is the longest frame that a Reader accepts. It allows for 256 messages of 64 KiB, or 16 of 1 MiB, with their
 	// metadata.
 	MaxFrame = 32 << 20
+
+	// MaxRequest is the longest frame that a server reads: 16 bodies of 1 MiB, and 64 KiB for the rest.
+	MaxRequest = 16<<20 + 64<<10
 )
 
 // The protobuf wire types that the decoder knows.

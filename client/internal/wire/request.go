@@ -116,6 +116,14 @@ func Append(dst []byte, r *Request) []byte {
 	return e.b
 }
 
+// MaxSize returns an upper bound of the length of r's frame, for any sequence number.
+func MaxSize(r *Request) int {
+	const maxEnvelope = 48 // the header, four numbers, and the tag and length of the body
+	size := encoder{counting: true}
+	size.body(r)
+	return maxEnvelope + size.n
+}
+
 // body writes the body of r's command.
 func (e *encoder) body(r *Request) {
 	if r.Cmd == Auth {

@@ -151,6 +151,8 @@ func (c *conn) read() (err error) {
 		frame, owned, err := c.reader.next()
 		if err == nil {
 			err = c.handle(frame, owned)
+		} else if err == errLong && c.caller != nil {
+			err = c.refuseOversized()
 		}
 		c.envelope = envelope{} // an idle connection must not keep the frame alive
 		c.reader.releaseFrame()

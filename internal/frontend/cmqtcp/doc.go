@@ -14,7 +14,7 @@
 // response could not be written to the client are released.
 //
 // A malformed frame or envelope closes the connection, because the server cannot tell where the next frame begins or which request
-// to answer. Every other error gets a response with a result code.
+// to answer. Every other error gets a response with a result code, also a frame that is too long (oversized.go).
 //
 // The files are frame.go (bytes to frames), field.go, envelope.go and body.go (frames to values, without copies), response.go
 // (values to frames), outbox.go (frames to the socket), conn.go and request.go (one connection and its requests), join.go (combining

@@ -22,7 +22,7 @@ import (
 //	+--------+--------------------+---------------------------+
 const headerSize = 6
 
-// Framing errors. Each of them closes the connection.
+// Framing errors. Each of them closes the connection, except errLong after login; see refuseOversized.
 var (
 	errMarker = errors.New("the TCP protocol frame does not begin with two zero bytes")
 	errShort  = errors.New("the TCP protocol frame is shorter than its header")

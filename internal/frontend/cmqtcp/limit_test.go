@@ -25,7 +25,7 @@ func TestBadFramesCloseTheConnection(t *testing.T) {
 		for name, frame := range map[string][]byte{
 			"marker":            {0, 1, 6, 0, 0, 0},
 			"length under 6":    {0, 0, 5, 0, 0, 0},
-			"over the cap":      binary.LittleEndian.AppendUint32([]byte{0, 0}, uint32(r.server.maxFrame)+1),
+			"oversized garbage": append(binary.LittleEndian.AppendUint32([]byte{0, 0}, uint32(r.server.maxFrame)+1), 0),
 			"no seqno":          rawFrame([]byte{0x10, 0x90, 0x08}),
 			"no cmd":            rawFrame([]byte{0x08, 0x01}),
 			"nothing":           long,
