@@ -172,8 +172,8 @@ CreateTopic topicName=tags
 CreateTopic topicName=keys filterType=2 rewindSeconds=86400
 PublishMessage topicName=keys msgBody=x routingKey=a
 Subscribe topicName=keys subscriptionName=all protocol=queue endpoint=q bindingKey.1=#
-Subscribe topicName=tags subscriptionName=full protocol=http endpoint=http://127.0.0.1/ agent=plant pushSecret=0123456789abcdef rateLimit=1000 concurrency=9 pacing=fixed paused=1 deadLetterQueueName=dead
-Subscribe topicName=tags subscriptionName=other protocol=http endpoint=http://127.0.0.1/ agent=plant ordered=1 filterTag.1=t filterPolicy={"a":[{"exists":false}]}
+Subscribe topicName=tags subscriptionName=full protocol=http endpoint=http://127.0.0.1/ agent=plant pushSecret=0123456789abcdef rateLimit=1000 concurrency=9 pacing=fixed deadLetterQueueName=dead
+Subscribe topicName=tags subscriptionName=other protocol=http endpoint=http://127.0.0.1/ agent=plant ordered=1 paused=1 filterTag.1=t filterPolicy={"a":[{"exists":false}]}
 PublishMessage topicName=tags msgBody=x msgTag.1=t
 PublishMessage topicName=tags msgBody=x msgTag.1=t
 `
