@@ -22,3 +22,6 @@ package api
 // FeatureRecordedAges: shards record when messages did not age and when they failed, and the shard of a subscription
 // knows of its pause.
 const FeatureRecordedAges = SharedLevel(Level10)
+
+// FeaturePauseMetrics: MetricPaused exists, and every leader reports MetricExpiresIn.
+const FeaturePauseMetrics = ClusterLevel(Level10)

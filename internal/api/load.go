@@ -14,9 +14,9 @@ type ListLoads struct {
 	Shards []ShardID `json:",omitempty"`
 	// NonEmpty lets the set omit the shards that are not paused, and have no messages, no discards and no recent traffic.
 	NonEmpty bool `json:",omitempty"`
-	// Changed lets the set omit the shards in which nothing but Oldest, Recent and BlockedGroups has changed since the last such call.
-	// A shard that the set no longer serves has a zero Load. Only the node's own sampler sets it, because a leader tracks changes for
-	// one caller.
+	// Changed lets the set omit the shards in which nothing but Oldest, ExpiresIn, Recent and BlockedGroups has changed
+	// since the last such call. A shard that the set no longer serves has a zero Load. Only the node's own sampler sets
+	// it, because a leader tracks changes for one caller.
 	Changed bool `json:",omitempty"`
 	// Recent lets the set omit the shards whose numbers of messages have not changed in the last RecentLoadsSpan. A shard that the
 	// set has stopped serving has DepartedLoad. Any number of callers may set it.
@@ -63,6 +63,10 @@ type Load struct {
 	FailedMessages int64
 	// FilteredTotal is PushStatus.Filtered.
 	FilteredTotal int64
+	// ExpiresIn is the time in milliseconds until the Retention of a ready or locked message ends. Both are 0 if no
+	// such message is ageing, as during a pause, or if old messages are dead-lettered. Only ListLoads.Changed sets
+	// them. They describe one shard, so Add ignores them.
+	ExpiresIn, Retention int64
 }
 
 // Flow counts the traffic of a queue.
@@ -81,7 +85,7 @@ const LoadSpan = 10 * time.Second
 
 // numbers returns the fields of a load in wire order. New fields must be added at the end. The result is an array to avoid an
 // allocation, because one reply can have thousands of loads.
-func (l *Load) numbers() (all [30 + RemovalEnd]*int64) {
+func (l *Load) numbers() (all [32 + RemovalEnd]*int64) {
 	f, a := &l.Recent, &l.All
 	first := [...]*int64{
 		&l.Active, &l.Inactive, &l.Delayed, &l.Oldest,
@@ -94,7 +98,9 @@ func (l *Load) numbers() (all [30 + RemovalEnd]*int64) {
 	for r := range l.Tally.Removed {
 		all[len(first)+r] = &l.Tally.Removed[r]
 	}
-	copy(all[len(first)+len(l.Tally.Removed):], []*int64{&l.FailedMessages, &f.Moved, &a.Moved, &l.FilteredTotal})
+	copy(all[len(first)+len(l.Tally.Removed):], []*int64{
+		&l.FailedMessages, &f.Moved, &a.Moved, &l.FilteredTotal, &l.ExpiresIn, &l.Retention,
+	})
 	return all
 }
 

@@ -129,6 +129,7 @@ const (
 	MetricSettingsDiffer
 	MetricRefusing
 	MetricMemoryPercent
+	MetricPaused
 
 	MetricEnd // one more than the last metric
 )
@@ -155,6 +156,7 @@ type MetricInfo struct {
 
 var (
 	messageScopes = []Scope{ScopeQueue, ScopeSubscription, ScopeAccount, ScopeCluster}
+	backlogScopes = []Scope{ScopeQueue, ScopeSubscription}
 	clusterScopes = []Scope{ScopeCluster}
 	nodeScopes    = []Scope{ScopeNode, ScopeCluster}
 )
@@ -205,6 +207,7 @@ var metrics = [MetricEnd]MetricInfo{
 	MetricSettingsDiffer:       {"settings-differ", UnitCount, RollupMax, clusterScopes, "settings that must agree, and differ"},
 	MetricRefusing:             {"refusing", UnitSeconds, RollupMax, clusterScopes, "time for which a limit has refused sends"},
 	MetricMemoryPercent:        {"memory-percent", UnitCount, RollupMax, []Scope{ScopeNode}, "memory of groups, ids and due times, in percent of its limit"},
+	MetricPaused:               {"paused", UnitSeconds, RollupMax, backlogScopes, "age of the oldest paused message"},
 }
 
 // Info describes the metric. The caller must not modify the result.
@@ -214,7 +217,7 @@ func (m Metric) Info() *MetricInfo { return &metrics[m] }
 func (m Metric) NeedsSites() bool { return m >= MetricSiteSilent && m <= MetricWitnessDown }
 
 // metricLevels has the gate of each metric that is newer than FloorLevel.
-var metricLevels = [MetricEnd]ClusterLevel{}
+var metricLevels = [MetricEnd]ClusterLevel{MetricPaused: FeaturePauseMetrics}
 
 // Since returns the first level at which all nodes of a cluster know the metric, or 0 if FloorLevel has it.
 func (m Metric) Since() ClusterLevel { return metricLevels[m] }

@@ -212,7 +212,7 @@ func (ll *loadLister) hasLoad(id api.ShardID) bool {
 }
 
 // loadOf returns the message counts and traffic of one shard. exact forbids a cached Oldest, for a caller that keeps the result until
-// the shard changes again.
+// the shard changes again. Only that caller gets ExpiresIn.
 func (ll *loadLister) loadOf(id api.ShardID, times *lookup, exact bool) api.Load {
 	load := ll.countersOf(id)
 	s := ll.views.shard(id)
@@ -231,6 +231,9 @@ func (ll *loadLister) loadOf(id api.ShardID, times *lookup, exact bool) api.Load
 		}
 	}
 	load.Oldest = max(0, ll.timeOf(id)-t.oldest)
+	if exact {
+		load.ExpiresIn, load.Retention = ll.expiresIn(id, t.oldest, times)
+	}
 	return load
 }
 

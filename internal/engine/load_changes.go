@@ -10,7 +10,7 @@ import (
 // loadChanges records which shards a ListLoads with Changed, Recent or NonEmpty must examine, so that idle shards cost it nothing.
 //
 // Invariants: after advance, a served shard that is not in changed has the load with which it was last listed as
-// changed, except for Oldest, Recent and BlockedGroups. Every shard in changed is in nonEmpty.
+// changed, except for Oldest, ExpiresIn, Recent and BlockedGroups. Every shard in changed is in nonEmpty.
 type loadChanges struct {
 	changed  broker.ShardSet
 	nonEmpty broker.ShardSet
@@ -63,6 +63,9 @@ func (v *shardViews) markListed(id api.ShardID, load *api.Load) {
 	readsMayFollow := load.Recent.Received > 0 // they add to Flow.Waited
 	delayMayEnd := load.Delayed > 0 && v.b.HasDueGroups(id, v.now)
 	if readsMayFollow || delayMayEnd || load.Prepared+load.Undecided+load.Failing+load.RecentlyLost+load.FailedMessages > 0 {
+		return
+	}
+	if load.ExpiresIn > 0 && v.b.Paused(id) { // the countdown stops when the level rises; see keepsStops
 		return
 	}
 	v.changes.changed.Delete(id)

@@ -63,10 +63,10 @@ func (m *Machine) locateEarlier(id api.ShardID, ends []api.ShardPosition, first 
 // extraLifetime returns the milliseconds that are added to the retention and the time to live of a lane. Blocked copies
 // were made ahead of their turn, so they also get the rewind window. Otherwise reading on would lose messages that the
 // history would have kept.
-func (e *expiry) extraLifetime(id api.ShardID, l broker.LaneInfo) int64 {
+func (rs *replicaState) extraLifetime(id api.ShardID, l broker.LaneInfo) int64 {
 	if !l.BlockedCopies {
 		return 0
 	}
-	history, _, _ := e.b.Attributes(historyOf(e.b.Subscriber(id)))
+	history, _, _ := rs.b.Attributes(historyOf(rs.b.Subscriber(id)))
 	return history.MsgRetention.Milliseconds()
 }

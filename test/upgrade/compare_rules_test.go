@@ -48,6 +48,7 @@ var permittedDifferences = []rule{
 		`^\.(maxInFlight|maxMessages|maxSize|(pollingWait|retention|rewind|visibilityTimeout)Seconds): is missing$`),
 	because("an export has two more switches of a subscription", `^new: \$ cmq (diff|apply) -f all.yaml`,
 		`^\.changes: "15 elements" became "17 elements"$`),
+	because("the retention of a failed message restarts", `cmq alarm rule list`, `^\.failed-messages\.advice: `),
 	because("the metric has the name cmq_tcp_unauthenticated too", `GET /metrics`, `cmq_tcp_strangers: is missing$`),
 	because("a receipt handle of SQS is opaque, and the number of its escaped hyphens varies between runs",
 		`^[a-z, ]+: sqs(-json)? ReceiveMessage|: .*either.events`, `(?i)\.ReceiptHandle: length \d\d became \d\d$`),

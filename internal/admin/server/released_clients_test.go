@@ -46,6 +46,13 @@ func TestAlarmOfANewMetricStaysWithoutItsMetric(t *testing.T) {
 	require.Equal(t, []api.Alarm{{Metric: api.MetricActive}, {}}, got.(adminapi.Alarms).Active)
 }
 
+func TestCommandOfThePreviousReleaseGetsNoNewMetric(t *testing.T) {
+	userAgent := fmt.Sprintf(adminapi.UserAgentFormat, api.FloorLevel)
+	body := respondTo(userAgent, &adminapi.ListAlarms.Route, builtInAlarms()).Body.String()
+	require.Contains(t, body, `"paused-messages"`)
+	require.NotContains(t, body, `"paused"`)
+}
+
 func TestBackupCommandBelowTheFloorIsRefused(t *testing.T) {
 	for userAgent, want := range map[string]int{
 		"cmq (feature level 3)":                                 http.StatusConflict,

@@ -26,6 +26,11 @@ func (b *Broker) RestartedAt(id api.ShardID, at command.LaneSeq) int64 {
 	return b.shards[id].RestartedAt(at)
 }
 
+// PendingAfterRestart is queue.Shard.PendingAfterRestart. The shard and the lane must exist.
+func (b *Broker) PendingAfterRestart(id api.ShardID, l *LaneInfo) uint64 {
+	return b.shards[id].PendingAfterRestart(l)
+}
+
 // RestartsBelow is queue.Shard.RestartsBelow. The shard must exist.
 func (b *Broker) RestartsBelow(id api.ShardID, lane int64, low uint64, before int64) queue.Restarts {
 	return b.shards[id].RestartsBelow(lane, low, before)

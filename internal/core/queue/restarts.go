@@ -138,6 +138,19 @@ func (s *Shard) RestartedAt(at command.LaneSeq) int64 {
 	return 0
 }
 
+// PendingAfterRestart returns a lane's cursor. If a redrive has moved the cursor back, it returns the first pending
+// position behind those messages, or the tail.
+func (s *Shard) PendingAfterRestart(l *LaneInfo) uint64 {
+	r, found := s.ages.restartFrom(l.Lane, l.Cursor)
+	if !found || r.lo > l.Cursor {
+		return l.Cursor
+	}
+	if skip := s.findLane(l.Lane).skip(); skip.has(r.hi) {
+		return skip.firstFrom(r.hi).hi
+	}
+	return r.hi
+}
+
 // retentionEnded is the failure of a message that was still being retried.
 var retentionEnded = command.Fail{Reason: api.DiscardUndeliverable, Cause: "the retention ended during the retries"}
 

@@ -122,7 +122,7 @@ func (v *evaluation) evaluate(r *api.AlarmRule, m *Measurement) {
 		}
 		return
 	}
-	value := m.Values[r.Metric]
+	value := Value(r, m.Scope, m.Row)
 	if p.firing && value > 0 && value <= v.Interval.Seconds() && (r.Metric == api.MetricExpiresIn || r.Metric == api.MetricKeyExpiresIn) {
 		v.ranOut[active.ID] = true
 	}
@@ -218,6 +218,17 @@ func beyond(r *api.AlarmRule, value, limit float64) bool {
 // violates is like beyond, but ignores a countdown metric that is not running.
 func violates(r *api.AlarmRule, value, limit float64) bool {
 	return beyond(r, value, limit) && (value > 0 || r.Metric.Info().Rollup != api.RollupSoonest)
+}
+
+// Value returns the value by which a rule judges a subject. The rule old-messages blames the consumers, so it leaves a
+// paused queue or subscription to the rule paused-messages.
+func Value(r *api.AlarmRule, scope api.Scope, row *history.Row) float64 {
+	isBacklog := scope == api.ScopeQueue || scope == api.ScopeSubscription
+	paused := isBacklog && row.Values[api.MetricPaused] > 0
+	if paused && r.Metric == api.MetricOldest && r.Name == api.OwnedName(api.OwnerOfName(r.Name), oldMessages) {
+		return 0
+	}
+	return row.Values[r.Metric]
 }
 
 // Violated reports whether a value starts an alarm of the rule.

@@ -18,6 +18,8 @@ const (
 // SetLost is the rule whose subjects are the lost sets. They have the scope of the cluster, and a name.
 const SetLost = "set-lost"
 
+const oldMessages = "old-messages"
+
 // builtIn returns the rules that are enabled by default. They are not stored, so a new release can improve any that an operator has
 // not changed.
 func builtIn() []*api.AlarmRule {
@@ -33,14 +35,18 @@ func builtIn() []*api.AlarmRule {
 		Advice: "Correct push.allow, the mail server or the SMS gateway on every node. The messages wait until their retention ends.",
 	}, {
 		Name: "failed-messages", Scopes: []api.Scope{api.ScopeSubscription}, Metric: api.MetricFailed, ClearForSeconds: minute, Severity: api.Critical,
-		Advice: "Remove the cause that cmq subscription peek shows, and run cmq subscription redrive before the topic's retention ends.",
+		Advice: "Remove the cause that cmq subscription peek shows, and run cmq subscription redrive before the messages expire.",
 	}, {
 		Name: "messages-lost", Scopes: backlogs, Metric: api.MetricLost, Severity: api.Critical,
 		Advice: "See the reason with cmq queue show or cmq subscription show. A dead-letter queue keeps messages that cannot be delivered.",
 	}, {
-		Name: "old-messages", Scopes: backlogs, Metric: api.MetricOldest, Threshold: hour, ForSeconds: minute,
+		Name: oldMessages, Scopes: backlogs, Metric: api.MetricOldest, Threshold: hour, ForSeconds: minute,
 		Clear: new(30.0 * minute), ClearForSeconds: minute, Severity: api.Warning,
 		Advice: "Check that the consumers or the endpoint are running and keeping up.",
+	}, {
+		Name: "paused-messages", Scopes: backlogs, Metric: api.MetricPaused, Threshold: hour, ClearForSeconds: minute,
+		Severity: api.Warning,
+		Advice:   "Deliveries are paused, and the backlog can fill the disks. Run cmq queue resume or cmq subscription resume.",
 	}, {
 		Name: "messages-expiring", Scopes: backlogs, Metric: api.MetricExpiresIn, Below: true, Threshold: day, ClearForSeconds: minute, Severity: api.Critical,
 		Advice: "Consume or move the messages, or raise the retention. Otherwise they are lost.",

@@ -15,6 +15,7 @@ import (
 type backlog struct {
 	subject           api.Subject
 	key               history.Key
+	level             api.ClusterLevel
 	attributes        *api.ShardAttributes
 	owned             []api.Shard // as the table has them
 	shards            []api.Shard // after the relocation in progress, because the new set may already own them
@@ -37,7 +38,7 @@ func (b *backlog) partOfTotals(row history.Row, moved float64) *history.Row {
 
 // backlogOf returns the queue or subscription with this id. It returns false if there is none.
 func backlogOf(table *meta.Table, id api.QueueID) (backlog, bool) {
-	b := backlog{key: history.QueueKey(id)}
+	b := backlog{key: history.QueueKey(id), level: table.Level()}
 	if q := table.QueueByID(id); q != nil && !id.Shard(0).Internal() {
 		b.subject, b.attributes = api.Subject{Scope: api.ScopeQueue, Account: q.Owner, Name: q.Name}, &q.Attributes.ShardAttributes
 		b.owned, b.shards, b.isDeadLetterQueue = q.Shards, q.Shards, table.IsDeadLetterQueue(id)

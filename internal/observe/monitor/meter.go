@@ -26,6 +26,7 @@ type Meter struct {
 type stock struct {
 	active, locked, delayed int64
 	oldest                  int64         // milliseconds
+	expiresIn, retention    int64         // see api.Load
 	at                      time.Duration // of the listing
 }
 
@@ -37,7 +38,19 @@ func (s *stock) row(id api.ShardID, now time.Duration) history.Row {
 	if s.active+s.locked > 0 {
 		v[api.MetricOldest] = float64(s.oldest+(now-s.at).Milliseconds()) / 1000
 	}
+	if s.expiresIn > 0 {
+		v[api.MetricExpiresIn] = expiryCountdown(s.expiresIn-(now-s.at).Milliseconds(), s.retention)
+	}
 	return row
+}
+
+// expiryCountdown returns MetricExpiresIn for a message with this many milliseconds left. The countdown starts at half
+// the retention. Otherwise every message in a queue with a retention of one day would count as about to expire.
+func expiryCountdown(left, retention int64) float64 {
+	if 2*left >= retention {
+		return 0
+	}
+	return Countdown(time.Duration(left) * time.Millisecond)
 }
 
 // Request returns the call whose reply the next Measure needs. Without it, Measure takes the reply to be a list of all shards.
@@ -77,7 +90,7 @@ func (m *Meter) Measure(set api.SetID, term uint64, loads []uint64, now, interva
 		delete(m.itemized, id)
 		m.summary.remove(id)
 		if l.Messages() > 0 {
-			listed[id] = stock{l.Active, l.Inactive, l.Delayed, l.Oldest, now}
+			listed[id] = stock{l.Active, l.Inactive, l.Delayed, l.Oldest, l.ExpiresIn, l.Retention, now}
 		}
 	})
 	m.itemized = m.summary.update(m.itemized, set, s, now)
@@ -98,5 +111,6 @@ func rowOf(id api.ShardID, l *api.Load, flow api.Flow, seconds float64) history.
 		api.MetricIn: float64(flow.Arrived) / seconds, api.MetricReceived: float64(flow.Received) / seconds,
 		api.MetricOut: float64(flow.Deleted) / seconds, api.MetricEmpty: float64(flow.Empty) / seconds, api.MetricFailing: float64(l.Failing) / 1000,
 		api.MetricLost: float64(l.RecentlyLost), api.MetricBlocked: float64(l.Blocked) / 1000, api.MetricFailed: float64(l.FailedMessages),
+		api.MetricExpiresIn: expiryCountdown(l.ExpiresIn, l.Retention),
 	}}
 }

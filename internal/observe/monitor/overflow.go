@@ -78,7 +78,8 @@ func (o *overflow) appendTotals(rows []ShardRow) []ShardRow {
 // concerns reports whether the backlog has an alarm, or violates a rule with this row or with that of an idle backlog.
 func (w *alarmWatch) concerns(b *backlog, row *history.Row) bool {
 	violated := func(r *api.AlarmRule) bool {
-		return (alarm.Violated(r, row.Values[r.Metric]) || alarm.Violated(r, 0)) && alarm.Covers(r, &b.subject)
+		value := alarm.Value(r, b.subject.Scope, row)
+		return (alarm.Violated(r, value) || alarm.Violated(r, 0)) && alarm.Covers(r, &b.subject)
 	}
 	return w.active[b.subject] || slices.ContainsFunc(w.rules[""], violated) || slices.ContainsFunc(w.rules[b.subject.Account], violated)
 }

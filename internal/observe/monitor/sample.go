@@ -14,7 +14,7 @@ import (
 
 // messageMetrics are the metrics that the sets' leaders report.
 const messageMetrics history.Mask = 1<<(api.MetricExpiresIn+1) - 2 | 1<<api.MetricFailing | 1<<api.MetricLost | 1<<api.MetricBlocked |
-	1<<api.MetricFailed
+	1<<api.MetricFailed | 1<<api.MetricPaused
 
 // sampler combines the reports of all nodes.
 type sampler struct {
@@ -209,12 +209,17 @@ func (s *sampler) addShard(b *backlog, id api.ShardID, home api.SetID) {
 	}
 }
 
-// deriveMetrics computes the expiry and dead-letter metrics in the row of the backlog or of one of its shards.
+// deriveMetrics computes the metrics that depend on the metadata, in the row of the backlog or of one of its shards.
 func (b *backlog) deriveMetrics(row *history.Row) {
-	// The countdown starts at half the retention. Otherwise every message in a queue with a retention of one day would count as
-	// about to expire.
-	if age, a := time.Duration(row.Values[api.MetricOldest]*float64(time.Second)), b.attributes; age > a.MsgRetention/2 && !a.DeadLetter.LimitsAge() {
-		row.Values[api.MetricExpiresIn] = Countdown(a.MsgRetention - age)
+	oldest := row.Values[api.MetricOldest]
+	switch {
+	case b.level < api.FeaturePauseMetrics: // the leader may not report the countdown
+		if !b.attributes.DeadLetter.LimitsAge() {
+			retention := b.attributes.MsgRetention.Milliseconds()
+			row.Values[api.MetricExpiresIn] = expiryCountdown(retention-int64(1000*oldest), retention)
+		}
+	case b.attributes.Paused || b.pushPaused:
+		row.Values[api.MetricPaused] = oldest
 	}
 	if b.isDeadLetterQueue { // its messages wait for a person, so their age says nothing about consumers
 		row.Values[api.MetricDeadHere], row.Values[api.MetricOldest] = messages(row), 0

@@ -254,7 +254,8 @@ func (w *alarmWatch) needsRow(b *backlog, row, later *history.Row) (needed, soon
 	for _, account := range []string{"", b.subject.Account} {
 		for _, r := range w.rules[account] {
 			ifIdle := alarm.Violated(r, 0)
-			differs, willDiffer := alarm.Violated(r, row.Values[r.Metric]) != ifIdle, alarm.Violated(r, later.Values[r.Metric]) != ifIdle
+			differs := alarm.Violated(r, alarm.Value(r, b.subject.Scope, row)) != ifIdle
+			willDiffer := alarm.Violated(r, alarm.Value(r, b.subject.Scope, later)) != ifIdle
 			if !differs && !willDiffer || !ifIdle && w.begun[r] >= maxNewAlarms || !alarm.Covers(r, &b.subject) {
 				continue
 			}

@@ -31,6 +31,7 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 	for i := range both {
 		s := &both[i]
 		s.setZero = newSetZero(t)
+		s.must(&meta.RaiseLevel{Level: api.NewestLevel})
 		s.monitor = newMonitor(Config{Meta: s.setZero, Interval: history.Step, Clock: now, Logger: quiet})
 		for q := range queues {
 			var settings api.QueueSettings
@@ -48,8 +49,9 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 		120: {Name: "starved", Match: "q4*", Metric: api.MetricActive, Below: true, Threshold: 1},
 	}
 	changedSettings := map[int]func(q int) api.QueueSettings{
-		5: func(q int) api.QueueSettings { return api.QueueSettings{MsgRetentionSeconds: new(int64(60 + q))} },
-		8: func(int) api.QueueSettings { return api.QueueSettings{MsgRetentionSeconds: new(int64(86400))} },
+		5:  func(q int) api.QueueSettings { return api.QueueSettings{MsgRetentionSeconds: new(int64(60 + q))} },
+		8:  func(int) api.QueueSettings { return api.QueueSettings{MsgRetentionSeconds: new(int64(86400))} },
+		30: func(q int) api.QueueSettings { return api.QueueSettings{Paused: new(q%2 == 0)} },
 		105: func(q int) api.QueueSettings {
 			return api.QueueSettings{DeadLetter: &api.DeadLetterSettings{Queue: fmt.Sprint("q", q+13+q/17*8), MaxReceiveCount: 1}}
 		},
@@ -70,6 +72,11 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 				arrived[q], changed[q] = arrived[q]+rng.Int64N(4), true
 			}
 		}
+		if step == 50 { // some of these are paused
+			for q := 10; q < 20; q++ {
+				active[q], since[q], changed[q] = 1, now.Mono()-55*time.Minute, true
+			}
+		}
 		active[0] = max(active[0], 1) // the dead-letter queue
 		var totals, alarms [2][]string
 		for i := range both {
@@ -77,6 +84,7 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 			if settings, ok := changedSettings[step]; ok {
 				for q := 10; q < 20; q++ {
 					s.must(&meta.SetQueue{Owner: "1", Name: fmt.Sprint("q", q), Settings: settings(q)})
+					changed[q] = true
 				}
 			}
 			summaries, onlyChanges := Summaries{}, false
@@ -90,7 +98,12 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 			for q, id := range s.shards {
 				if !onlyChanges || changed[q] {
 					oldest := min(active[q], 1) * (now.Mono() - since[q]).Milliseconds()
-					answer = api.AppendLoad(answer, id, &api.Load{Active: active[q], Oldest: oldest, All: api.Flow{Arrived: arrived[q]}})
+					load := api.Load{Active: active[q], Oldest: oldest, All: api.Flow{Arrived: arrived[q]}}
+					if a := s.Table().QueueByID(id.Queue()).Attributes; active[q] > 0 && !a.Paused {
+						load.Retention = a.MsgRetention.Milliseconds()
+						load.ExpiresIn = max(load.Retention-oldest, 1)
+					}
+					answer = api.AppendLoad(answer, id, &load)
 				}
 			}
 			measured := s.meter.Measure(1, 1, answer, now.Mono(), history.Step, summaries)
@@ -123,7 +136,10 @@ func TestSummariesChangeNoTotalAndNoAlarm(t *testing.T) {
 		}
 	}
 	require.Greater(t, summarized, 200)
-	require.Subset(t, fired, map[string]bool{"slow": true, "starved": true, "flooded": true, "dead-letters": true, "messages-expiring": true})
+	require.Subset(t, fired, map[string]bool{
+		"slow": true, "starved": true, "flooded": true, "dead-letters": true, "messages-expiring": true,
+		"old-messages": true, "paused-messages": true,
+	})
 }
 
 func TestReportOfManyBusyShardsHasRowsOnlyForTheLargest(t *testing.T) {

@@ -115,7 +115,15 @@ func TestOnlyTheOwnersPauseStopsTheRetentionOfASharedTopic(t *testing.T) {
 		_, err = shop.sdk.Topic("events").Publish(ctx, "waits", client.PublishOptions{})
 		require.NoError(t, err)
 
-		<-time.After(2 * time.Minute) // of virtual time
+		<-time.After(55 * time.Second) // of virtual time
+		alarms := c.Node(1).Meta.Table().Alarms()
+		require.NotEmpty(t, alarms)
+		for _, a := range alarms {
+			require.Contains(t, a.Rule, "messages-expiring")
+			require.Equal(t, partner.Number, a.Account)
+		}
+
+		<-time.After(time.Minute)
 		for name, want := range map[string]int64{"own": 1, "other": 0} {
 			at, err := shop.sdk.Topic("events").Subscription(ctx, name)
 			require.NoError(t, err)

@@ -15,6 +15,7 @@ var pages = map[string]string{
 	"failed-messages":        "README.md#a-subscription-has-failed-messages",
 	"messages-lost":          "README.md#messages-were-lost",
 	"old-messages":           "backlog.md",
+	"paused-messages":        "README.md#a-pause-holds-messages",
 	"messages-expiring":      "backlog.md",
 	"undecided-transactions": "README.md#transactions-are-undecided",
 	"disk-filling":           "disk-full.md",
