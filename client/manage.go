@@ -54,8 +54,9 @@ type Settings struct {
 	// split automatically. With a linked site, a standard queue can begin with several shards too. Only CreateQueue accepts it.
 	Shards *int `param:"shards,checked"`
 
-	// Paused stops the queue's deliveries: sends are accepted, receives get no message, and long polls wait. Messages still expire, and
-	// consumers can delete those that they have. An extension of cmq.
+	// Paused stops the queue's deliveries: sends are accepted, receives get no message, and long polls wait.
+	// Consumers can delete the messages that they have. A pause counts neither towards the retention nor towards
+	// MaxTimeToLive. An extension of cmq.
 	Paused *bool `param:"paused,confirmed"`
 
 	// SQSExtensions lets SQS clients use what AWS does not have: delays above 15 minutes, deduplication ids in a

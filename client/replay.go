@@ -38,8 +38,8 @@ type Replay struct {
 
 // RewindSubscription delivers the messages that were published at or after start again, to this subscription alone.
 // start must be within TopicSettings.Rewind, and is as exact as in Queue.Rewind. The subscription's other messages wait
-// behind the replay, and still expire with the topic's retention. An ordered or FIFO
-// subscription first delivers those from before start. The call fails while an earlier replay is running.
+// behind the replay, which does not count towards their retention. An ordered or FIFO subscription first delivers those
+// from before start. The call fails while an earlier replay is running.
 //
 // It is an extension of cmq, and needs HTTP and the permission RewindTopic. See also
 // Subscription.From.

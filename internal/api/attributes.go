@@ -333,7 +333,7 @@ func appendAddedSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l
 		},
 		{
 			Name: "paused", Flag: "paused", Type: SwitchSetting, Given: &s.Paused, Value: &a.Paused, Confirmed: true,
-			Usage: "deliver nothing until the queue is resumed; sends are accepted, and the retention still applies",
+			Usage: "deliver nothing until the queue is resumed; sends are accepted, and the retention stops",
 		},
 		{
 			Name: "sqsExtensions", Flag: "sqs-extensions", Type: SwitchSetting, Given: &s.SQSExtensions,

@@ -58,7 +58,7 @@ func TestMerchantReplaysADayThroughAnAgent(t *testing.T) {
 
 	out := n.says("subscription rewind events shop --to 1d")
 	require.Contains(t, out, "messages to replay: 2,")
-	require.Contains(t, out, "new messages wait behind the replay, and can expire with the topic's retention of 96h")
+	require.Contains(t, out, "new messages wait behind the replay")
 	require.NotContains(t, out, "complete only from")
 	require.Contains(t, n.said(exit.Failure, "", "subscription rewind events shop --to 1d"),
 		"cmq subscription rewind events shop --cancel")

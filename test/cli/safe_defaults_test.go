@@ -62,7 +62,7 @@ func TestTopicIsCreatedAtAServerWithoutLongRetention(t *testing.T) {
 	requireFailure(t, server, "96h is refused", "topic", "create", "t", "--retention", "96h")
 }
 
-func TestPauseAndShorterRetentionSayWhatExpires(t *testing.T) {
+func TestShorterRetentionSaysWhatExpires(t *testing.T) {
 	r := newDeadLetterRig(t)
 	r.run("topic create t")
 	r.run("subscription create t s --http http://127.0.0.1/ --agent absent")
@@ -72,10 +72,11 @@ func TestPauseAndShorterRetentionSayWhatExpires(t *testing.T) {
 	for _, line := range []string{
 		"apply --dry-run -f " + fileWith(t, "queues: {left: {retention: 2h}}"),
 		"apply --dry-run -f " + fileWith(t, "topics: {t: {retention: 2h}}"),
-		"queue pause left", "subscription pause t s", "queue set left --retention 1h", "topic set t --retention 1h",
+		"queue set left --retention 1h", "topic set t --retention 1h",
 	} {
 		require.Regexp(t, `has 2 message.* 2 expire from 2\d+-`, r.warnings(line), line)
 	}
+	require.Empty(t, r.warnings("queue pause left")+r.warnings("subscription pause t s"))
 	require.NotContains(t, r.run("apply -f "+exported), "paused")
 	require.Contains(t, r.warnings("apply -f "+fileWith(t, "queues: {left: {paused: false}}")), "ends its pause")
 }

@@ -31,8 +31,7 @@ func TestNewResourcesHaveSafeDefaultsAndRiskyChangesAreExplained(t *testing.T) {
 	_, err = s.client.Queue("1st").Send(ctx, "waits")
 	require.NoError(t, err)
 	for _, form := range [][]string{
-		{"topic/news", "do", "pause", "subscription", "s"}, {"topic/news/settings", "msgRetentionSeconds", "1h"},
-		{"queue/1st/settings", "paused", "true"}, {"queue/1st/settings", "msgRetentionSeconds", "1h"},
+		{"topic/news/settings", "msgRetentionSeconds", "1h"}, {"queue/1st/settings", "msgRetentionSeconds", "1h"},
 	} {
 		_, page := s.post(form[0], form[1:]...)
 		require.Regexp(t, `Messages in \S+: 1\..* next message expires at`, page, form)

@@ -20,11 +20,11 @@ func retentionAfter(current time.Duration, seconds *int64) (retention time.Durat
 	return retention, retention < current
 }
 
-// queueNotices says how many messages expire because of a pause or a shorter retention, and when.
+// queueNotices says how many messages expire because of a shorter retention, and when.
 func (v *pageRequest) queueNotices(q *queueHead, s *api.QueueSettings) []string {
 	retention, shorter := retentionAfter(q.Attributes.MsgRetention, s.MsgRetentionSeconds)
 	b := v.queueBacklog(q)
-	if !s.Table().Find("paused").IsOn() && (!shorter || b.Messages == 0) {
+	if !shorter || b.Messages == 0 {
 		return nil
 	}
 	search, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
@@ -65,18 +65,13 @@ func (v *pageRequest) topicNotices(t *topicHead, s *api.TopicSettings) (notices 
 	return notices
 }
 
-// subscriptionNotices returns the notices about a subscription that was just created or paused.
+// subscriptionNotices returns the notices about a subscription that was just created.
 func (v *pageRequest) subscriptionNotices(t *topicHead, name string) []string {
 	row, err := v.subscriptionNamed(t, name)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil
-	case !row.Push.Paused:
-		return append(v.smallQueueNotices(row.Subscription, t.MaxMsgSize), v.subscriptionDelayNotices(t, row.Subscription)...)
 	}
-	search, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
-	defer cancel()
-	return []string{v.subscriptionExpiry(search, t, row, t.MsgRetention)}
+	return append(v.smallQueueNotices(row.Subscription, t.MaxMsgSize), v.subscriptionDelayNotices(t, row.Subscription)...)
 }
 
 // stored returns the number of messages to which the retention applies.

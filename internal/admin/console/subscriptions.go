@@ -318,5 +318,5 @@ func (v *pageRequest) changeSubscription(t *topicHead) error {
 	if err != nil {
 		return err
 	}
-	return v.redirectDone("access", "topic/"+t.Name, "changed", s.Name)
+	return v.redirectDone("access", "topic/"+t.Name)
 }

@@ -12,20 +12,16 @@ import (
 )
 
 // warnOfExpiry warns about the steps that make messages expire, and about those that end a pause.
-func (p *Plan) warnOfExpiry(ctx context.Context, want *Set) {
+func (p *Plan) warnOfExpiry(ctx context.Context) {
 	c, now := p.config.Client, p.config.Now
 	for _, s := range p.steps() {
 		if s.verb != "change" || s.blocker != "" {
 			continue
 		}
-		change := notice.Change{Pause: settings.DerefOrZero(s.paused), Retention: s.retention, Window: s.window, Now: now}
-		switch {
-		case s.paused != nil && !change.Pause:
+		change := notice.Change{Retention: s.retention, Window: s.window, Now: now}
+		if s.paused != nil && !*s.paused {
 			p.warnings = append(p.warnings, positionPrefix(s.def)+s.subject()+": paused: false ends its pause; "+
 				"remove that line to leave pauses to operators")
-		case s.kind == "subscription" && change.Pause:
-			change.Retention = want.topics[api.FoldName(s.topic)].settings.MsgRetention
-			p.warnings = append(p.warnings, change.OfSubscriptions(ctx, c.Topic(s.topic), s.storedName)...)
 		}
 		if s.kind == "topic" {
 			p.warnings = append(p.warnings, change.OfWindow(s.def.name, s.before)...)

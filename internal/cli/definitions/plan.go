@@ -151,9 +151,9 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 	p.warnOfSkippedDelays(ctx, want, current)
 	p.warnOfLowRates(want, current)
 	p.findLosses(ctx)
-	p.warnOfExpiry(ctx, want)
+	p.warnOfExpiry(ctx)
 	p.warnOfNewURLs(ctx)
-	p.warnOfReplays(ctx, want)
+	p.warnOfReplays(ctx)
 	p.warnOfIgnoredStarts(ctx, want, current)
 	p.warnOfIgnoredPauses(want, current)
 	for _, warning := range p.warnings {

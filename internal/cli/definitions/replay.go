@@ -38,14 +38,13 @@ func (p *Plan) startWithReplay(s *planStep, sub client.Subscription, start *sett
 }
 
 // warnOfReplays adds the notices of each step that starts a replay.
-func (p *Plan) warnOfReplays(ctx context.Context, want *Set) {
+func (p *Plan) warnOfReplays(ctx context.Context) {
 	for _, s := range p.steps() {
 		if s.replayFrom.IsZero() || s.blocker != "" {
 			continue
 		}
 		at, _ := p.config.Reader.Topic(s.topic).Attributes(ctx) // nil if the plan creates the topic
 		if at != nil {
-			at.MsgRetention = cmp.Or(want.topics[api.FoldName(s.topic)].settings.MsgRetention, at.MsgRetention)
 			kept := p.config.Now().Add(-at.Rewind)
 			if s.replayFrom.Before(kept.Truncate(time.Second)) && kept.After(at.RewindComplete) {
 				at.RewindComplete = kept // the plan lengthens the window

@@ -15,7 +15,6 @@ import (
 
 // Change is the part of a change that can make messages expire. Its notices must be made before a new retention is set.
 type Change struct {
-	Pause     bool
 	Retention time.Duration  // 0: it stays as it is
 	Window    *time.Duration // the rewind window; nil: it stays as it is
 	Now       func() time.Time
@@ -25,7 +24,7 @@ func (c Change) shortens(current time.Duration) bool { return c.Retention > 0 &&
 
 // OfQueue says how many messages of a queue expire because of the change, and when.
 func (c Change) OfQueue(ctx context.Context, q *client.Queue) []string {
-	if !c.Pause && c.Retention == 0 {
+	if c.Retention == 0 {
 		return nil
 	}
 	subject := "queue " + q.Name()
@@ -40,23 +39,23 @@ func (c Change) OfQueue(ctx context.Context, q *client.Queue) []string {
 	return c.describe(search, subject, b, at.MsgRetention)
 }
 
-// OfSubscriptions is OfQueue for the named subscriptions of a topic, or for all if none is named.
-func (c Change) OfSubscriptions(ctx context.Context, t *client.Topic, names ...string) (notices []string) {
-	if !c.Pause && c.Retention == 0 {
+// OfSubscriptions is OfQueue for the subscriptions of a topic.
+func (c Change) OfSubscriptions(ctx context.Context, t *client.Topic) (notices []string) {
+	if c.Retention == 0 {
 		return nil
 	}
 	topic, err := t.Attributes(ctx)
-	if err == nil && len(names) == 0 && c.shortens(topic.MsgRetention) {
-		var all []client.SubscriptionInfo
+	var all []client.SubscriptionInfo
+	if err == nil && c.shortens(topic.MsgRetention) {
 		all, err = connection.AllSubscriptions(ctx, t, "")
-		names = output.Map(all, func(s client.SubscriptionInfo) string { return s.Name })
 	}
 	if err != nil {
 		return unknown("topic "+t.Name(), err)
 	}
 	search, cancel := context.WithTimeout(ctx, expiry.SearchTime)
 	defer cancel()
-	for _, name := range names {
+	for _, s := range all {
+		name := s.Name
 		subject := "subscription " + t.Name() + " " + name
 		at, err := t.Subscription(ctx, name)
 		if err != nil {
@@ -85,23 +84,19 @@ func unknown(subject string, err error) []string {
 
 // describe returns at most one notice. current is the retention before the change.
 func (c Change) describe(ctx context.Context, subject string, b *expiry.Backlog, current time.Duration) []string {
-	shortens := c.shortens(current) && b.Messages > 0
-	if !c.Pause && !shortens {
+	if !c.shortens(current) || b.Messages == 0 {
 		return nil
 	}
-	retention := cmp.Or(c.Retention, current)
-	f := b.Forecast(ctx, c.Now(), retention)
-	text := fmt.Sprintf("%s has %d message(s), and keeps each for %s", subject, f.Messages, output.Duration(retention))
-	if c.Pause {
-		text += ", also while it is paused"
-	}
+	f := b.Forecast(ctx, c.Now(), c.Retention)
+	text := fmt.Sprintf("%s has %d message(s), and keeps each for %s", subject, f.Messages, output.Duration(c.Retention))
 	if f.AtOnce > 0 {
-		text += fmt.Sprintf("; %d expire at once", f.AtOnce)
+		text += fmt.Sprintf("; up to %d expire at once", f.AtOnce)
 	}
 	switch rest := f.Messages - f.AtOnce; {
 	case rest > 0 && !f.Next.IsZero():
-		text += fmt.Sprintf("; %d expire from %s on, unless they are consumed", rest, f.Next.UTC().Format(time.RFC3339))
-	case rest > 0 || f.Messages == 0:
+		text += fmt.Sprintf("; %d expire from %s at the earliest, unless they are consumed",
+			rest, f.Next.UTC().Format(time.RFC3339))
+	case rest > 0:
 		text += "; then it expires"
 	}
 	return []string{text}

@@ -13,9 +13,8 @@ import (
 // Replay says what a replay from this time means for the subscription's other messages, and whether the history begins
 // later. at is nil if the topic's attributes are not known. historyBegins is zero unless the replay has reported it.
 func Replay(at *client.TopicAttributes, from, historyBegins time.Time) []string {
-	notices := []string{"new messages wait behind the replay, and can expire with the topic's retention"}
+	notices := []string{"new messages wait behind the replay"}
 	if at != nil {
-		notices[0] += " of " + output.Duration(at.MsgRetention)
 		historyBegins = cmp.Or(historyBegins, at.RewindComplete)
 	}
 	if from.Before(historyBegins) {

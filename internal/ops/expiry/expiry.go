@@ -1,7 +1,8 @@
 // Package expiry forecasts how many messages of a queue or subscription expire under a retention, and when. The commands
-// and the console show that for a pause and for a shorter retention. They ask before a change that has a Loss.
+// and the console show that for a shorter retention. They ask before a change that has a Loss.
 //
-// A forecast goes by the times that a peek shows. It can be too early, for example for a message that a job has moved.
+// A forecast goes by the times that a peek shows. It is too early for a message that was paused, has failed, or was
+// moved by a job. It is never too late, because those only make a message younger.
 package expiry
 
 import (

@@ -24,7 +24,7 @@ import (
 func Queue(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "queue", Short: "manage queues, search their messages, and redrive dead letters"}
 	cmd.AddCommand(queueCreate(a), queueList(a), queueShow(a), queueSet(a), queueDelete(a), queueRewind(a), queueClear(a),
-		queuePause(a, "pause", "pause a queue's deliveries; sends are accepted, long polls wait, and the retention still applies", "paused", (*client.Queue).Pause),
+		queuePause(a, "pause", "pause a queue's deliveries; sends are accepted, long polls wait, and the retention stops", "paused", (*client.Queue).Pause),
 		queuePause(a, "resume", "resume the deliveries of a paused queue", "resumed", (*client.Queue).Resume))
 	a.TargetFlags(cmd.Commands()...)
 	return cmdline.Group(cmd)
@@ -124,10 +124,7 @@ func warnAboutLowRate(ctx context.Context, a *app.App, q *client.Queue, given *c
 func checkQueueChange(
 	ctx context.Context, a *app.App, q *client.Queue, s client.Settings, yes bool,
 ) (notices []string, err error) {
-	change := notice.Change{
-		Pause: settings.DerefOrZero(s.Paused), Retention: settings.DerefOrZero(s.MsgRetention), Window: s.Rewind,
-		Now: a.Now,
-	}
+	change := notice.Change{Retention: settings.DerefOrZero(s.MsgRetention), Window: s.Rewind, Now: a.Now}
 	current, err := currentPeriods(a, change, func(c *client.Client) (notice.Periods, error) {
 		at, err := c.Queue(q.Name()).Attributes(ctx)
 		if err != nil {
@@ -160,7 +157,6 @@ func queuePause(a *app.App, verb, short, done string, do func(*client.Queue, con
 				if err := do(c.Queue(args[0]), ctx); err != nil {
 					return err
 				}
-				printNotices(a, notice.Change{Pause: verb == "pause", Now: a.Now}.OfQueue(ctx, c.Queue(args[0])))
 				return a.PrintDone(done, args[0])
 			})
 		},

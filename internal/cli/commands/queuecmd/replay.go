@@ -83,7 +83,7 @@ func subscriptionRewind(a *app.App) *cobra.Command {
 		Args: cmdline.ExactArgs("TOPIC", "NAME"),
 		Long: "Replays the messages that were published since --to, and that the subscription's filters accept.\n" +
 			"The topic needs a rewind window (see --rewind in cmq topic set). Other subscriptions are not affected.\n" +
-			"New messages wait behind the replay, and can expire with the topic's retention.\n" +
+			"New messages wait behind the replay, which does not count towards their retention.\n" +
 			"cmq subscription show has the progress.\n" +
 			"Publish times can be a second late, so a time with a fraction of a second goes back one more second.",
 	}

@@ -33,7 +33,7 @@ func Subscription(a *app.App) *cobra.Command {
 			"give the destination, such as 'queue invoices' or https://example.com.",
 	}
 	cmd.AddCommand(subscriptionCreate(a), subscriptionList(a), subscriptionShow(a), subscriptionSet(a), subscriptionDelete(a),
-		subscriptionPause(a, "pause", "pause a subscription's deliveries; its messages are kept until the topic's retention ends", "paused", true),
+		subscriptionPause(a, "pause", "pause a subscription's deliveries; the retention stops, unless another account owns the topic", "paused", true),
 		subscriptionPause(a, "resume", "resume delivery after a pause", "resumed", false), subscriptionClearTags(a), subscriptionTest(a), subscriptionTestPolicy(a),
 		subscriptionRewind(a))
 	a.TargetFlags(cmd.Commands()...)
@@ -122,8 +122,6 @@ func subscriptionSet(a *app.App) *cobra.Command {
 			if err := t.SetSubscription(ctx, args[1], s); err != nil {
 				return err
 			}
-			change := notice.Change{Pause: settings.DerefOrZero(s.Push.Paused), Now: a.Now}
-			printNotices(a, change.OfSubscriptions(ctx, t, args[1]))
 			printNotices(a, ofNewURL)
 			filters := len(s.FilterTags)+len(s.BindingKeys)+len(s.FilterHeaders) > 0
 			timing := s.Push.QueueDelay != nil || s.Push.Rate != nil || s.Push.Concurrency != nil || s.Push.Pacing != nil
@@ -429,11 +427,7 @@ func subscriptionDelete(a *app.App) *cobra.Command {
 
 func subscriptionPause(a *app.App, verb, short, done string, paused bool) *cobra.Command {
 	return onSubscription(a, verb, short, done, func(ctx context.Context, t *client.Topic, name string) error {
-		err := t.SetSubscription(ctx, name, client.Subscription{Push: client.PushSettings{Paused: &paused}})
-		if err == nil {
-			printNotices(a, notice.Change{Pause: paused, Now: a.Now}.OfSubscriptions(ctx, t, name))
-		}
-		return err
+		return t.SetSubscription(ctx, name, client.Subscription{Push: client.PushSettings{Paused: &paused}})
 	})
 }
 
