@@ -190,14 +190,13 @@ func TestFailingEndpointIsShownAndRaisesAnAlarm(t *testing.T) {
 func TestThrottledSubscriptionShowsTheEndOfItsPauseInTheReadersTimeZone(t *testing.T) {
 	t.Parallel()
 	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Retry-After", "30")
 		w.WriteHeader(http.StatusTooManyRequests)
 	}))
 	t.Cleanup(endpoint.Close)
 	s := open(t, enableMonitoring).signInWithBothKeys()
 	s.postAccepted("topics", "name", "news")
 	s.postAccepted("topic/news/subscribe", "subscription", "erp", "protocol", "http", "endpoint", endpoint.URL)
-	for range 5 { // the fifth refusal pauses for 30 s
+	for range 30 { // from the fifth on, each refusal pauses for a second
 		s.postAccepted("topic/news/publish", "body", "order")
 	}
 	page := s.awaitText("topic/news/subscription/erp", "The endpoint was busy or unavailable.")

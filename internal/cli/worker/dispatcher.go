@@ -254,7 +254,8 @@ func (d *dispatcher) process(call call, messages []message, locks *locks, probe 
 	if err != nil {
 		succeeded, unsuccessful = nil, messages
 	}
-	outcome := pacing.Outcome{Result: resultOfCall(err), Retry: messages[0].receives > 1, Probe: probe, After: retryAfter(err)}
+	outcome := pacing.Outcome{Result: resultOfCall(err), Retry: messages[0].receives > 1, Probe: probe}
+	outcome.HasRetryAfter = retryAfter(err) > 0
 	outcome.SlowProbes = d.oneReceive.Load()
 	d.noteResult(outcome, messages[0].id, err)
 	if len(unsuccessful) > 0 {

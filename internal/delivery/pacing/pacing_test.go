@@ -146,15 +146,16 @@ func TestTimesOfTheNextProbes(t *testing.T) {
 		probes       int
 		fresh, retry time.Duration // seconds until a new message is called, and one that has failed before
 	}{
-		"the first probe":       {Outcome{Result: Unavailable}, 1, 1, 2},
-		"the third":             {Outcome{Result: BadGateway}, 3, 1, 8},
-		"a long outage":         {Outcome{Result: Unavailable}, 50, 1, 30},
-		"retries that get 502":  {Outcome{Result: BadGateway, Retry: true}, 3, 1, 8},
-		"Retry-After":           {Outcome{Result: Unavailable, After: 7 * time.Second}, 1, 7, 7},
-		"a long Retry-After":    {Outcome{Result: Throttled, After: time.Hour}, 1, 30, 30},
-		"a retry's Retry-After": {Outcome{Result: Throttled, After: 7 * time.Second, Retry: true}, 1, 1, 7},
-		"only one attempt":      {Outcome{Result: Unavailable, SlowProbes: true}, 3, 8, 8},
-		"an unreached handler":  {Outcome{Result: Unreached}, 3, 8, 8},
+		"the first probe":      {Outcome{Result: Unavailable}, 1, 1, 2},
+		"the third":            {Outcome{Result: BadGateway}, 3, 1, 8},
+		"a long outage":        {Outcome{Result: Unavailable}, 50, 1, 30},
+		"retries that get 502": {Outcome{Result: BadGateway, Retry: true}, 3, 1, 8},
+		"Retry-After":          {Outcome{Result: Unavailable, HasRetryAfter: true}, 50, 1, 1},
+		"status 429":           {Outcome{Result: Throttled}, 50, 1, 1},
+		"retries that get 429": {Outcome{Result: Throttled, HasRetryAfter: true, Retry: true}, 3, 1, 8},
+		"429 with one attempt": {Outcome{Result: Throttled, HasRetryAfter: true, SlowProbes: true}, 3, 8, 8},
+		"only one attempt":     {Outcome{Result: Unavailable, SlowProbes: true}, 3, 8, 8},
+		"an unreached handler": {Outcome{Result: Unreached}, 3, 8, 8},
 	} {
 		b := refusing(OpenAfter) // allows a probe after a second
 		c.Probe = true
@@ -180,24 +181,22 @@ func TestOnlyFiveRefusalsIn32CallsPauseOtherMessages(t *testing.T) {
 	}
 }
 
-func TestRetryAfterPausesAllMessagesFromTheSecondRefusal(t *testing.T) {
+func TestFrequentRefusalsOfNewMessagesPauseAllForASecond(t *testing.T) {
 	b := refusing(OpenAfter)
 	b.Record(start, Outcome{Result: Succeeded})
 	for i, step := range []struct {
 		Outcome
 		pause time.Duration
 	}{
-		{Outcome{Result: Throttled, After: time.Minute}, MinPause},
-		{Outcome{Result: Throttled, After: 7 * time.Second}, 7 * time.Second},
-		{Outcome{Result: Throttled, After: time.Minute}, MaxPause},
 		{Outcome{Result: Throttled}, MinPause},
-		{Outcome{Result: Throttled, After: time.Minute, Retry: true}, 0},
-		{Outcome{Result: Unavailable, After: time.Minute}, 0},
-		{Outcome{Result: Succeeded}, 0},
-		{Outcome{Result: Unavailable, After: time.Minute}, MinPause},
+		{Outcome{Result: Throttled, HasRetryAfter: true}, MinPause},
+		{Outcome{Result: Throttled, Retry: true}, 0},
 		{Outcome{Result: Unavailable}, 0},
 		{Outcome{Result: Succeeded}, 0},
-		{Outcome{Result: Throttled, After: time.Minute}, MinPause},
+		{Outcome{Result: Unavailable}, MinPause},
+		{Outcome{Result: Unavailable}, 0},
+		{Outcome{Result: Succeeded}, 0},
+		{Outcome{Result: Throttled}, MinPause},
 	} {
 		b.Record(start, step.Outcome)
 		require.Equal(t, step.pause, b.Throttle(step.Outcome), "step %d", i)

@@ -66,13 +66,18 @@ func forEachHandler(t *testing.T, kinds []string, test func(*testing.T, *handler
 	}
 }
 
-func startHandlerScene(t *testing.T, kind string) *handlerScene {
+// newHandlerScene returns a scene that has no consumer yet.
+func newHandlerScene(t *testing.T, kind string) *handlerScene {
 	c := nodetest.Start(t, 1, nodetest.AllowLoopback, nodetest.Quiet)
 	c.AwaitNewestLevel()
-	s := &handlerScene{
+	return &handlerScene{
 		snsTopic: snsTopic{c}, kind: kind, sdk: c.CMQ(1), repaired: filepath.Join(t.TempDir(), "repaired"),
 		runs: make(map[string][]time.Time), succeeded: make(map[string]bool),
 	}
+}
+
+func startHandlerScene(t *testing.T, kind string) *handlerScene {
+	s := newHandlerScene(t, kind)
 	url := nodetest.NewHTTPServer(t, s).URL
 	switch kind {
 	case "post":

@@ -15,10 +15,13 @@ type cell struct {
 	duplicates int
 	givenUp    int
 	retried    int // messages that needed more than one attempt
-	// recovery is the longest time in which the endpoint was up and new messages waited, but none was delivered.
+	// recovery is the longest time in which the endpoint was up and new messages waited, but none was delivered. If the
+	// endpoint fails every first request, a message counts as new until its second.
 	recovery time.Duration
 	// speed is the messages a second that were delivered while a backlog had new messages. It is 0 with steady traffic.
 	speed float64
+	// probes is the requests a second that the endpoint got during its outage. The cell's text omits it.
+	probes float64
 }
 
 func (c cell) String() string {
@@ -70,6 +73,8 @@ func measure(t *testing.T, row *row, c consumer, backlog bool, messages int, len
 		r.deadline = began.Add(min(needed+row.latency, length))
 	}
 	q := &queue{fifo: c.name == "fifo", settled: r.settled, behind: make(map[string][]*message)}
+	q.fair = row.fair && !q.fifo
+	q.lanes = make(map[string]*lane)
 	r.queue, q.unreceived = q, messages
 	c.start(t, q, s, c.fixed)
 	for _, m := range all {
@@ -87,12 +92,15 @@ func measure(t *testing.T, row *row, c consumer, backlog bool, messages int, len
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, m := range all {
-		if m.good && m.receives == 0 && !q.fifo { // a FIFO group may wait for its own retry
+		if m.good && m.receives < s.neededRequests() && !q.fifo { // a FIFO group may wait for its own retry
 			r.noteWait(m)
 		}
 	}
 	possible := min(float64(good), capacity*(r.deadline.Sub(began)-row.outage).Seconds())
 	r.share, r.duplicates = min(int(100*float64(r.inTime)/possible+0.5), 100), s.duplicates()
+	if row.outage > 0 {
+		r.probes = float64(s.requestsInOutage()) / row.outage.Seconds()
+	}
 	if backlog {
 		r.speed = float64(r.fromBacklog) / cmp.Or(q.drained, time.Now()).Sub(began).Seconds()
 	}
@@ -122,7 +130,8 @@ func (r *run) settled(m message, delivered bool) {
 	}
 	if m.receives > 1 {
 		r.retried++
-	} else if delivered {
+	}
+	if delivered && m.receives == r.server.neededRequests() {
 		r.noteWait(&m)
 		r.flowed = time.Now()
 	}

@@ -16,6 +16,7 @@ type goal struct {
 	duplicates, givenUp int // at most
 	recovery            int // at most, in seconds
 	noRetries           bool
+	probes              float64 // requests a second during the outage, at most; 0: any number
 }
 
 var goals = []goal{
@@ -36,14 +37,24 @@ var goals = []goal{
 	// The share counts from a concurrency of 448, which 50 groups cannot use.
 	{cells: "^(50. for 1%|500 at random|one group|one tenant).*/backlog/fifo", share: 50, recovery: 5},
 
+	// A limited tenant delays the others by one probe, whatever its Retry-After.
+	{cells: "^a tenant's", share: 90, recovery: 2, noRetries: true},
+	// Without groups, each limited message that is ahead of them costs a probe.
+	{cells: "^a burst without groups.*/steady", share: 90, recovery: 35, noRetries: true},
+	{cells: "^a burst without groups", share: 3, recovery: 50, noRetries: true},
+	// A retry shares the slow pace with the limited tenant's retries. The share allows no time for that.
+	{cells: "^retries beside", recovery: 125},
+
+	{cells: "^quota", share: 90, recovery: 65},
 	{cells: "limiter.*/fifo", share: 80, recovery: 130}, // a refused group waits for its own retry
 	{cells: "limiter", share: 80, givenUp: 5, recovery: 5},
 
 	// An outage gives up only messages that it tries at the slow pace.
 	{cells: "^restart.*/post", share: 90, givenUp: 5, recovery: 15},
 	{cells: "^restart", share: 90, recovery: 35},
-	{cells: "^down, (refusing|503)/.*/(sns|post)", share: 90, givenUp: 10, recovery: 35},
-	{cells: "^down, (refusing|503)", share: 90, recovery: 35},
+	{cells: "^down, 429/.*/(sns|post)", share: 90, givenUp: 12, recovery: 35, probes: 1},
+	{cells: "^down, (refusing|503)/.*/(sns|post)", share: 90, givenUp: 10, recovery: 35, probes: 1},
+	{cells: "^down, (refusing|503|429)", share: 90, recovery: 35, probes: 1},
 	// Timeouts open no circuit, so a FIFO group that has made an attempt waits for its own retry.
 	{cells: "^(down|frozen).*/fifo", share: 90, duplicates: 130, recovery: 520},
 	// A timeout counts as an attempt and causes no pause, and --post keeps its concurrency.
@@ -71,6 +82,9 @@ func (g goal) check(t *testing.T, got cell) {
 	assert.LessOrEqual(t, got.duplicates, g.duplicates, "duplicates")
 	assert.LessOrEqual(t, got.givenUp, g.givenUp, "given up")
 	assert.LessOrEqual(t, got.recovery, time.Duration(g.recovery)*time.Second, "recovery")
+	if g.probes > 0 {
+		assert.LessOrEqual(t, got.probes, g.probes, "probes")
+	}
 	if g.noRetries {
 		assert.Zero(t, got.retried, "retried")
 	}

@@ -68,10 +68,6 @@ func (r *row) compare(t *testing.T, got, before cell) {
 	if r.oneIn > 10 || r.retryAfter > 0 || r.badAnswer == 500 || r.badAnswer == resets {
 		least = 0.9
 		recovery := before.recovery*11/10 + time.Second // the file has whole seconds
-		if r.retryAfter > 0 && r.failsOneIn == 10 && r.latency == fast && before.speed > 0 {
-			// The longest wait of this backlog is one pause or two, depending on the consumer, also in release 0.7.0.
-			recovery += time.Duration(r.retryAfter) * time.Second
-		}
 		assert.LessOrEqual(t, got.recovery, recovery, "recovery")
 	}
 	if before.speed == 0 {

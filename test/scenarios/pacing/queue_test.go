@@ -1,6 +1,7 @@
 package pacing
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -15,20 +16,47 @@ type message struct {
 	sent     time.Time
 	receives int
 	lock     *time.Timer // nil unless the message is locked
+	lane     *lane
 }
 
-// queue is a model of a shard. As there, returned and new messages alternate, and FIFO groups take turns.
+// lane has the receivable messages of one group of a fair queue, or of a whole other queue.
+type lane struct {
+	fresh    []*message // with fifo: the first message of each group
+	returned []*message // ordered by number
+	taken    int        // how many messages it has given out
+	turn     int        // queue.turn when it became ready, or was served last
+	locked   int
+}
+
+func (l *lane) isReady() bool { return len(l.fresh)+len(l.returned) > 0 }
+
+// rank is as in a shard, where a message that waits for its retry holds its group back.
+func (l *lane) rank() int { return l.turn + 16*l.locked }
+
+func (l *lane) pop() *message {
+	from := &l.returned
+	if len(l.returned) == 0 || (l.taken%2 == 0 && len(l.fresh) > 0) {
+		from = &l.fresh
+	}
+	m := (*from)[0]
+	*from = (*from)[1:]
+	l.taken++
+	l.locked++
+	return m
+}
+
+// queue is a model of a shard. As there, returned and new messages alternate, and groups take turns.
 type queue struct {
 	fifo    bool
+	fair    bool // each group has a lane; not with fifo
 	settled func(m message, delivered bool)
 
-	mu       sync.Mutex
-	all      []*message
-	fresh    []*message            // with fifo: the receivable first message of each group
-	returned []*message            // ordered by number
-	behind   map[string][]*message // with fifo: the other messages of each group that has any message
-	turn     int
-	changed  chan struct{}
+	mu      sync.Mutex
+	all     []*message
+	lanes   map[string]*lane
+	behind  map[string][]*message // with fifo: the other messages of each group that has any message
+	turn    int                   // the newest turn that was given out
+	changed chan struct{}
 
 	unreceived int       // messages, sent or not, whose receive count is 0
 	drained    time.Time // when unreceived first became 0
@@ -38,6 +66,7 @@ func (q *queue) send(m *message) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.all = append(q.all, m)
+	m.lane = q.laneLocked(m.group)
 	if waiting, busy := q.behind[m.group]; busy {
 		q.behind[m.group] = append(waiting, m)
 		return
@@ -48,12 +77,37 @@ func (q *queue) send(m *message) {
 	q.offerLocked(m)
 }
 
+func (q *queue) laneLocked(group string) *lane {
+	if !q.fair {
+		group = ""
+	}
+	if q.lanes[group] == nil {
+		q.lanes[group] = new(lane)
+	}
+	return q.lanes[group]
+}
+
+// nextLocked returns the ready lane with the lowest rank, or nil.
+func (q *queue) nextLocked() (next *lane) {
+	for _, l := range q.lanes {
+		if l.isReady() && (next == nil || cmp.Or(l.rank()-next.rank(), l.turn-next.turn) < 0) {
+			next = l
+		}
+	}
+	return next
+}
+
 func (q *queue) offerLocked(m *message) {
+	l := m.lane
+	if !l.isReady() {
+		q.turn++
+		l.turn = q.turn
+	}
 	if m.receives == 0 || q.fifo {
-		q.fresh = append(q.fresh, m)
+		l.fresh = append(l.fresh, m)
 	} else {
-		at, _ := slices.BinarySearchFunc(q.returned, m, func(a, b *message) int { return a.number - b.number })
-		q.returned = slices.Insert(q.returned, at, m)
+		at, _ := slices.BinarySearchFunc(l.returned, m, func(a, b *message) int { return a.number - b.number })
+		l.returned = slices.Insert(l.returned, at, m)
 	}
 	if q.changed != nil {
 		close(q.changed)
@@ -80,14 +134,10 @@ func (q *queue) receive(ctx context.Context, n int, wait, lock time.Duration) []
 func (q *queue) take(n int, lock time.Duration) (list []message, changed chan struct{}) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for len(list) < n && len(q.fresh)+len(q.returned) > 0 {
-		from := &q.returned
-		if len(q.returned) == 0 || (q.turn%2 == 0 && len(q.fresh) > 0) {
-			from = &q.fresh
-		}
-		m := (*from)[0]
-		*from = (*from)[1:]
+	for l := q.nextLocked(); l != nil && len(list) < n; l = q.nextLocked() {
+		m := l.pop()
 		q.turn++
+		l.turn = q.turn
 		m.receives++
 		if m.receives == 1 {
 			q.unreceived--
@@ -108,6 +158,7 @@ func (q *queue) unlock(m *message) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	m.lock = nil
+	m.lane.locked--
 	q.offerLocked(m)
 }
 
@@ -131,6 +182,7 @@ func (q *queue) remove(number int, delivered bool) {
 	defer q.mu.Unlock()
 	m := q.all[number]
 	m.lock.Stop()
+	m.lane.locked--
 	q.settled(*m, delivered)
 	if waiting := q.behind[m.group]; len(waiting) > 0 {
 		q.behind[m.group] = waiting[1:]

@@ -35,13 +35,16 @@ type endpoint struct {
 	oneWorker bool          // requests queue up, and are run even after they have timed out, as in gunicorn
 	pool      int           // requests beyond this number at once get status 500; 0: no limit
 	limiter   int           // the status for requests beyond limitedRate; 0: no limit
+	quota     int           // requests beyond this number in a minute get 429, and Retry-After until its end; 0: none
 	idleClose time.Duration // the close of a connection that was idle for this long crosses the next request
 
 	isBad      func(number int) bool // nil: no message is bad
 	failsOneIn int                   // one request in this many gets badAnswer, whatever its message; 0: none
 	badAnswer  int
 	badLatency time.Duration // 0: latency
-	retryAfter int           // seconds, with status 429; 0: no header
+	retryAfter int           // seconds, with status 429 or 503; 0: no header
+	// firstAnswer is the status for the first request for each good message; 0: 200
+	firstAnswer int
 
 	outage       time.Duration
 	outageAnswer int
@@ -55,10 +58,21 @@ func (e *endpoint) capacity(concurrency int) float64 {
 	if e.oneWorker || e.outageAnswer == frozen {
 		return 1 / slowWorker.Seconds()
 	}
+	if e.quota > 0 {
+		return float64(e.quota) / time.Minute.Seconds()
+	}
 	if e.limiter != 0 {
 		return limitedRate
 	}
 	return float64(min(concurrency, cmp.Or(e.pool, concurrency))) / e.latency.Seconds()
+}
+
+// neededRequests returns how many requests a good message needs at least.
+func (e *endpoint) neededRequests() int {
+	if e.firstAnswer != 0 {
+		return 2
+	}
+	return 1
 }
 
 // server is the HTTP server of an endpoint.
@@ -72,6 +86,9 @@ type server struct {
 	free     time.Time   // when the one worker has finished its queue
 	runs     map[int]int // of each good message
 	requests map[int]int // for each message
+	inOutage int         // requests
+	minute   time.Time   // the start of the quota's current minute
+	used     int         // of the quota
 }
 
 func newServer(e endpoint) *server {
@@ -114,12 +131,30 @@ func (s *server) serve(conn net.Conn) {
 		if status == resets {
 			return
 		}
-		header := ""
-		if status == http.StatusTooManyRequests && s.retryAfter > 0 {
-			header = fmt.Sprintf("Retry-After: %d\r\n", s.retryAfter)
-		}
-		fmt.Fprintf(conn, "HTTP/1.1 %d \r\n%sContent-Length: 0\r\n\r\n", status, header)
+		fmt.Fprintf(conn, "HTTP/1.1 %d \r\n%sContent-Length: 0\r\n\r\n", status, s.header(status))
 	}
+}
+
+// header returns the Retry-After line of a response, or "".
+func (s *server) header(status int) string {
+	seconds := s.retryAfter
+	if s.quota > 0 {
+		seconds = 60 - time.Now().Second()
+	}
+	if seconds == 0 || (status != http.StatusTooManyRequests && status != http.StatusServiceUnavailable) {
+		return ""
+	}
+	return fmt.Sprintf("Retry-After: %d\r\n", seconds)
+}
+
+// useQuotaLocked reports whether the quota allows another request.
+func (s *server) useQuotaLocked() bool {
+	if time.Since(s.minute) >= time.Minute {
+		s.minute = time.Now().Truncate(time.Minute)
+		s.used = 0
+	}
+	s.used++
+	return s.used <= s.quota
 }
 
 // admit returns the answer to a request, and how long it takes.
@@ -127,6 +162,9 @@ func (s *server) admit(number int) (status int, latency time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.requests[number]++
+	if s.isDown() {
+		s.inOutage++
+	}
 	switch {
 	case s.isDown() && s.outageAnswer == http.StatusGatewayTimeout:
 		return s.outageAnswer, 10 * time.Second
@@ -134,10 +172,14 @@ func (s *server) admit(number int) (status int, latency time.Duration) {
 		return s.outageAnswer, quickly
 	case s.limiter != 0 && !s.tokens.Allow():
 		return s.limiter, quickly
+	case s.quota > 0 && !s.useQuotaLocked():
+		return http.StatusTooManyRequests, quickly
 	case s.pool > 0 && s.running >= s.pool:
 		return http.StatusInternalServerError, quickly
 	case s.isBad != nil && s.isBad(number), s.failsOneIn > 0 && isDrawn(number, s.requests[number], s.failsOneIn):
 		return s.badAnswer, cmp.Or(s.badLatency, s.latency)
+	case s.firstAnswer != 0 && s.requests[number] == 1:
+		return s.firstAnswer, quickly
 	}
 	s.running++
 	s.runs[number]++
@@ -165,6 +207,12 @@ func (s *server) duplicates() (n int) {
 		n += runs - 1
 	}
 	return n
+}
+
+func (s *server) requestsInOutage() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.inOutage
 }
 
 func latest(first time.Time, others ...time.Time) time.Time {

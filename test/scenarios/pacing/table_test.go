@@ -15,6 +15,7 @@ type row struct {
 	name string
 	endpoint
 	badGroup  string        // the group of all bad messages; empty: each has its own
+	fair      bool          // the groups take turns; otherwise only a FIFO subscription sees them
 	oneIn     int           // in the grid: one in this many requests or messages fails
 	ownGroups bool          // each good message has its own group too
 	interval  time.Duration // between the messages of steady traffic; 0: four seconds
@@ -41,6 +42,10 @@ func isDrawn(number, request, n int) bool {
 }
 
 func twentyInARow(number int) bool { return number >= 50 && number < 70 }
+
+func fortyInARow(number int) bool { return number >= 50 && number < 90 }
+
+func allBut(f func(int) bool) func(int) bool { return func(number int) bool { return !f(number) } }
 
 func down(answer int) endpoint {
 	return endpoint{latency: fast, outage: tenMinutes, outageAnswer: answer}
@@ -74,6 +79,27 @@ var table = []row{
 		latency: fast, isBad: every(100), badAnswer: 429, retryAfter: 60,
 	},
 	{
+		name: "a tenant's burst gets 429", badGroup: "bad", fair: true, interval: busy,
+		latency: fast, isBad: fortyInARow, badAnswer: 429, retryAfter: 30,
+	},
+	{
+		name: "a burst without groups gets 429", badGroup: "bad", interval: busy,
+		latency: fast, isBad: fortyInARow, badAnswer: 429, retryAfter: 30,
+	},
+	{
+		name: "a tenant's flood gets 429", badGroup: "bad", fair: true, interval: busy,
+		latency: fast, isBad: allBut(every(20)), badAnswer: 429, retryAfter: 30,
+	},
+	{
+		name: "a tenant's flood gets 503", badGroup: "bad", fair: true, interval: busy,
+		latency: fast, isBad: allBut(every(20)), badAnswer: 503, retryAfter: 30,
+	},
+	{
+		name: "retries beside a tenant's flood", badGroup: "bad", fair: true, interval: busy,
+		latency: fast, isBad: allBut(every(60)), badAnswer: 429, retryAfter: 30, firstAnswer: 502,
+	},
+	{name: "quota for each minute", latency: fast, quota: 100, interval: busy},
+	{
 		name: "limiter with 429", interval: overLimit,
 		latency: 20 * time.Millisecond, limiter: 429, retryAfter: 1,
 	},
@@ -92,6 +118,7 @@ var table = []row{
 	},
 	{name: "down, refusing", endpoint: down(refuses)},
 	{name: "down, 503", endpoint: down(503)},
+	{name: "down, 429", latency: fast, outage: tenMinutes, outageAnswer: 429, retryAfter: 30},
 	{name: "down, 504", endpoint: down(504)},
 	{name: "down, silent", endpoint: down(silent)},
 	{name: "frozen, then one worker", endpoint: down(frozen)},

@@ -115,7 +115,8 @@ func (t *Attempt) OnOutcome(now time.Time, o Outcome) Verdict {
 	}
 	if t.Subscription.Endpoint == t.scheduler.subscription.Endpoint {
 		t.scheduler.flow.record(now, t, pacing.Outcome{
-			Result: o.Cause, Retry: t.number() > 1, Probe: t.probe, After: o.After, SlowProbes: t.scheduler.oneAttempt,
+			Result: o.Cause, Retry: t.number() > 1, Probe: t.probe,
+			HasRetryAfter: o.After > 0, SlowProbes: t.scheduler.oneAttempt,
 		})
 	}
 	t.verdict = t.decide(now, o)
