@@ -22,7 +22,8 @@ type Rewound struct {
 }
 
 // Rewind makes deleted messages available again, if they were sent at or after start and are still kept for rewinding.
-// start must be within the rewind window, and not in the future.
+// In a standard queue, a delayed message counts from its due time. start must be within the rewind window, and not in
+// the future.
 //
 // A whole second is exact. For any other time the server goes back one more second, because the send times of messages
 // can be that late. If start comes from your own clock, also subtract the amount by which that clock may be ahead.
@@ -32,7 +33,7 @@ func (q *Queue) Rewind(ctx context.Context, start time.Time) error {
 }
 
 // RewindToMessage makes deleted messages available again, beginning with the message that has this id. That message must
-// be within the rewind window. If the queue has several shards, the others go back to one second before its send time.
+// be within the rewind window. If the queue has several shards, the others go back to one second before its time.
 //
 // It is an extension of cmq.
 func (q *Queue) RewindToMessage(ctx context.Context, id string) error {

@@ -94,7 +94,7 @@ type Config struct {
 	// Memory is the budget of the node. Nil: there is no limit.
 	Memory *Memory
 
-	// MinFoldLanes is the smallest number of fully deleted delayed lanes that is worth folding. 0 means minFoldLanes.
+	// MinFoldLanes is the number of fully deleted delayed lanes from which a shard folds them. 0 means minFoldLanes.
 	MinFoldLanes int
 	// TurnThreshold is how many messages a shard's consumers must handle in one entry before its sends take turns with them. 0 means
 	// turnThreshold.

@@ -138,8 +138,6 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 	if a.Rewind > 0 {
 		shortest = min(shortest, a.Rewind.Milliseconds())
 	}
-	// The rewind window counts from the send times, which the number of a delayed lane does not tell.
-	agesFromDueTime := a.Rewind <= 0
 	youngLane := int64(0)
 	visit := func(l broker.LaneInfo) bool {
 		if scan.lanes == scanLimit {
@@ -170,11 +168,11 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 			}
 		}
 		if a.Rewind > 0 {
-			mark.Floor = p.firstYounger(l.Lane, a.Rewind.Milliseconds(), max(l.Floor, mark.Low), l.Cursor, &window)
+			mark.Floor = p.firstInWindow(l.Lane, a.Rewind.Milliseconds(), max(l.Floor, mark.Low), l.Cursor, &window)
 		}
 		if a.Rewind > 0 && l.Skips {
 			lo, hi := e.b.Skipped(s.id, l.Lane)
-			if young := p.firstYounger(l.Lane, a.Rewind.Milliseconds(), lo, hi, &window); young > lo {
+			if young := p.firstInWindow(l.Lane, a.Rewind.Milliseconds(), lo, hi, &window); young > lo {
 				mark.Floor = young
 			}
 		}
@@ -194,7 +192,7 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 			scan.wasted += p.effort
 		}
 		begins := l.Since
-		if agesFromDueTime {
+		if a.Rewind <= 0 || isDueLane(l.Lane, p.now) {
 			begins = max(begins, api.DueTimeOf(l.Lane))
 		}
 		if skipYoung && begins > p.now-shortest {
@@ -206,7 +204,11 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 	}
 	e.b.LanesFrom(s.id, from, visit)
 	if api.DueTimeOf(youngLane) != 0 {
-		e.b.LanesFrom(s.id, api.FirstGroupLane, visit)
+		next := int64(api.FirstGroupLane)
+		if a.Rewind > 0 { // the lanes that are not due may have older messages; see firstInWindow
+			next = p.now + 1
+		}
+		e.b.LanesFrom(s.id, next, visit)
 	}
 	if len(p.misses) > 0 {
 		p.next = min(p.next, now+recheckDelay)
@@ -252,6 +254,15 @@ func (p *ageScan) firstUnexpired(lane, age int64, from, to uint64, next *int64) 
 		*next = min(*next, lane+age)
 	}
 	return from
+}
+
+// firstInWindow is like firstUnexpired, for the rewind window. A lane that is not due goes by the send times, or the
+// messages that a job has deleted from it would be kept for the rest of their delay, which can be years.
+func (p *ageScan) firstInWindow(lane, window int64, from, to uint64, next *int64) uint64 {
+	if isDueLane(lane, p.now) {
+		return p.firstUnexpired(lane, window, from, to, next)
+	}
+	return p.firstYounger(lane, window, from, to, next)
 }
 
 // firstYounger returns the first position in [from, to) whose message was sent less than age ago. It lowers *next to the time at

@@ -8,19 +8,33 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/delay"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
 const (
-	// maxFoldLanes is the largest number of lanes that one fold merges. minFoldLanes is the smallest number worth the entry that a
-	// fold costs.
-	maxFoldLanes = 1024
+	// minFoldLanes is the number of fully deleted delayed lanes from which a shard's lanes are folded.
 	minFoldLanes = 512
-	// foldSpan limits the due times of the lanes in one fold to 1/foldSpan of the rewind window. However long the window is, at most
-	// a few thousand lanes then remain in groups too small to fold.
-	foldSpan = 16
+	// foldSpan divides the due times into the spans, in milliseconds, within which lanes are folded. A rewind takes all
+	// messages of a folded lane or none, so this is its precision. The price is up to one lane a second in the window.
+	foldSpan = 1000
+	// foldGrowth is the part of its lanes, 1/foldGrowth, by which a shard must grow before they are searched again.
+	foldGrowth = 8
 )
+
+func startOfFoldSpan(due int64) int64 { return due - due%foldSpan }
+
+// mayBeFolded reports whether a delayed lane may be the result of a fold, which the state does not record. spread is
+// the time between the sends of its first and its last message. It is false for a lane whose messages had one delay,
+// because their sends are closer than the step to which their due time was rounded. The leader proposes only folds for
+// which it is true. A folded lane has the last of its due times, so it is never the first of a span.
+func mayBeFolded(lane, spread int64) bool {
+	if step := delay.Step(time.Hour.Milliseconds()); lane%step == 0 {
+		return lane%foldSpan != 0 && spread >= step
+	}
+	return spread > 0
+}
 
 // folder starts the folds of all shards.
 type folder struct {
@@ -29,10 +43,10 @@ type folder struct {
 	byShard map[api.ShardID]*folding // nil unless this replica leads
 }
 
-// folding is the leader's state for folding the lanes of one shard: merging many delayed lanes whose messages are all deleted into
-// one lane.
+// folding is the leader's state for folding the lanes of one shard: merging the delayed lanes of one foldSpan whose
+// messages are all deleted into one lane.
 type folding struct {
-	from     int64 // lanes with an earlier due time have been examined
+	from     int64 // lanes with an earlier due time have been examined; 0 between two searches
 	next     int   // number of fully deleted lanes at which the shard is examined again
 	busy     bool  // references are being read, or the request is in flight
 	inFlight bool  // a fold may have been proposed, so the shard's lanes are unknown until it is applied
@@ -41,8 +55,9 @@ type folding struct {
 	runs     []command.Run
 }
 
-// fold starts a fold if the shard has many lanes whose messages are all deleted. Messages that only a rewind could bring back then
-// take no memory. Their locations and send times are read from the references and become part of the log entry.
+// fold starts a fold if the shard has many lanes whose messages are all deleted. The memory then no longer depends on
+// the number of messages that only a rewind could bring back. Their locations and send times are read from the
+// references and become part of the log entry.
 func (fo *folder) fold(id api.ShardID) {
 	n, least := fo.b.Spent(id), fo.cfg.minFoldLanes()
 	if n < least || fo.space > set.SpaceOK || fo.b.Role(id) != broker.Active {
@@ -56,17 +71,19 @@ func (fo *folder) fold(id api.ShardID) {
 		f = new(folding)
 		fo.byShard[id] = f
 	}
-	f.next = min(f.next, n+least)
+	grown := n + max(least, n/foldGrowth)
+	f.next = min(f.next, grown)
 	if f.busy || n < f.next {
 		return
 	}
-	a, _, _ := fo.b.Attributes(id)
-	f.lanes = fo.b.Foldable(id, f.from, least, maxFoldLanes, max(a.Rewind/foldSpan, time.Second).Milliseconds())
+	f.lanes, f.from = fo.b.Foldable(id, f.from, foldSpan)
+	if f.from == 0 {
+		f.next = grown
+	}
 	if len(f.lanes) == 0 {
-		f.from, f.next = 0, n+least
 		return
 	}
-	f.busy, f.from = true, f.lanes[len(f.lanes)-1].Lane+1
+	f.busy = true
 	refs, since, err := fo.refs.Load(), fo.b.Since(id), error(nil)
 	fo.cfg.Go(func() { err = f.read(refs, id, since) }, func() { fo.proposeFold(id, f, err) })
 }
@@ -106,6 +123,9 @@ func (fo *folder) proposeFold(id api.ShardID, f *folding, err error) {
 	case err != nil || len(f.lanes) < 2:
 		fo.cfg.Logger.Debug("the index entries of deleted delayed messages were not compacted this time; no message is affected", "set", fo.cfg.Set, "shard", id, "err", err)
 		f.busy = false
+	case !mayBeFolded(f.lanes[len(f.lanes)-1].Lane, f.runs[len(f.runs)-1].Time-f.runs[0].Time):
+		f.busy = false
+		fo.fold(id)
 	default:
 		req := api.Request{Shard: id, Call: &command.Fold{Folded: f.lanes, Runs: f.runs}}
 		fo.enqueue(&Call{req: req, size: sizeOf(req) + 20*(len(f.lanes)+len(f.runs))})

@@ -15,20 +15,21 @@ import (
 )
 
 // pastDelayed sends messages that each have their own due time, in an order different from the send order. It deletes them and
-// returns their send times.
-func (r *rig) pastDelayed(n int) (sent []int64) {
+// returns their due times.
+func (r *rig) pastDelayed(n int) (due []int64) {
 	random := rand.New(rand.NewPCG(3, 4))
-	for len(sent) < n {
+	for len(due) < n {
 		for range 16 {
-			require.Nil(r.t, r.sendDelayed(time.Duration(1+random.IntN(3))*time.Second, fmt.Sprint(len(sent))))
-			sent = append(sent, r.now)
+			delay := time.Duration(1+random.IntN(3)) * time.Second
+			require.Nil(r.t, r.sendDelayed(delay, fmt.Sprint(len(due))))
+			due = append(due, r.now+delay.Milliseconds())
 			r.now += 7
 		}
 		r.consume()
 	}
 	r.pass(4 * time.Second)
 	r.consume()
-	return sent
+	return due
 }
 
 // consume receives and deletes all messages.
@@ -47,24 +48,26 @@ func (r *rig) consume() (texts []string) {
 }
 
 // Ten times as many deleted messages with distinct due times make neither the state nor its snapshot larger. A rewind still brings
-// back exactly the messages sent since its time, also from disk.
+// back exactly the messages that became due since its time, also from disk.
 func TestDeletedDelayedMessagesTakeNoMemory(t *testing.T) {
 	size := func(n int) (lanes, snapshot int) {
 		r := newRig(t)
 		r.raise(api.NewestLevel)
 		r.open(func(a *api.ShardAttributes) { a.Rewind = time.Hour })
-		sent := r.pastDelayed(n)
+		due := r.pastDelayed(n)
 		lanes, snapshot = r.m.b.Spent(testShard), len(r.m.b.Encode())
 		for _, restart := range []bool{false, true} {
 			if restart {
 				r.restart()
 			}
-			require.EqualValues(t, len(sent), r.status().Rewindable)
-			from := len(sent) / 3
-			require.Nil(t, r.do(api.Request{Call: &api.Rewind{Time: time.UnixMilli(sent[from])}}).Err)
+			require.EqualValues(t, len(due), r.status().Rewindable)
+			from := due[len(due)/3] / 1000 * 1000
+			require.Nil(t, r.do(api.Request{Call: &api.Rewind{Time: time.UnixMilli(from)}}).Err)
 			var want []string
-			for i := from; i < len(sent); i++ {
-				want = append(want, fmt.Sprint(i))
+			for i := range due {
+				if due[i] >= from {
+					want = append(want, fmt.Sprint(i))
+				}
 			}
 			got := r.consume()
 			slices.Sort(want)
@@ -114,7 +117,7 @@ func TestRewindDuringFold(t *testing.T) {
 	r.settle()
 	require.Equal(t, 1, rewind.n)
 	require.Nil(t, rewind.got.Reply.Err)
-	require.Len(t, r.consume(), minFoldLanes-1)
+	require.Len(t, r.consume(), minFoldLanes)
 }
 
 // A fold knows messages by where they are stored. The id of a message that was stored again names another place.

@@ -33,6 +33,11 @@ type rewindStarts struct {
 	at    map[int64]uint64
 }
 
+// isDueLane reports whether a lane is a delayed lane that is due at now. For a rewind and for the rewind window, the
+// messages of such a lane count from its due time. All others count from their time in the references. That is the send
+// time, except that a delayed message which has joined its group in a standard queue has the time at which it joined.
+func isDueLane(lane, now int64) bool { return api.DueTimeOf(lane) != 0 && lane <= now }
+
 // rewind converts a point in time or a message into a position for each lane. later means that the call now waits for
 // references or for a fold.
 func (m *Machine) rewind(c *Call, ask *api.Rewind, s *shard) (back api.Call, refusal *api.Error, later bool) {
@@ -134,7 +139,8 @@ func (m *Machine) rewindPositions(c *Call, folds int) (to []command.LaneSeq, unr
 	parts.next = 0
 	status, _ := m.b.Status(c.req.Shard, m.now)
 	inFlight, flights := uint64(status.Inactive), uint64(0) // of the shard, and at most of the part
-	m.b.LanesFrom(c.req.Shard, parts.lane, func(i broker.LaneInfo) bool {
+	now := m.timeOf(c.req.Shard)
+	visit := func(i broker.LaneInfo) bool {
 		if visited >= lanesPerRewind || flights > flightsPerRewind {
 			parts.next = i.Lane
 			return false
@@ -149,6 +155,10 @@ func (m *Machine) rewindPositions(c *Call, folds int) (to []command.LaneSeq, unr
 		switch {
 		case target.isIn(i):
 			seq, ready = target.at.Seq, true
+		case isDueLane(i.Lane, now) && i.Lane >= from:
+			seq, ready = i.Low, true
+		case isDueLane(i.Lane, now):
+			return true
 		case api.IsGroupLane(i.Lane) && (i.Since > from || (i.Since == from && target == nil)):
 			seq, ready = i.Low, true
 		case !ready:
@@ -172,7 +182,12 @@ func (m *Machine) rewindPositions(c *Call, folds int) (to []command.LaneSeq, unr
 			to = append(to, command.LaneSeq{Lane: i.Lane, Seq: seq})
 		}
 		return true
-	})
+	}
+	if main, found := m.b.Lane(c.req.Shard, 0); found && parts.lane == 0 {
+		visit(main)
+	}
+	// The window may have a million lanes that became due before the rewind's time.
+	m.b.LanesFrom(c.req.Shard, max(parts.lane, min(from, now), 1), visit)
 	m.chargeMeasured(c, visited*stepsPerLane+int(flights)*stepsPerMessage+int(inFlight)*stepsPerFlight)
 	return to, unread
 }

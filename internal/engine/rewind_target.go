@@ -12,6 +12,9 @@ import (
 
 // rewindTarget is the message at which a rewind starts. Its own lane goes back to its position, and the other lanes to
 // its time. Within that millisecond, as in a batch with several groups, the order in the log decides.
+//
+// The time of a delayed message that is due is its due time. A fold keeps only the second of that time, and not the
+// order within it, so a rewind to a folded message begins with that second.
 type rewindTarget struct {
 	at command.LaneSeq
 
@@ -20,12 +23,13 @@ type rewindTarget struct {
 	copiedUpTo uint64
 
 	// These are set off the loop, while the call waits.
-	ref         msgindex.Ref
+	ref         msgindex.Ref // its Time is the time at which the other lanes begin
+	folded      bool         // see mayBeFolded
 	read, found bool
 }
 
-// checkRewindTarget returns the cluster time at which the message at a position arrived. The message may have any state,
-// but must be in the rewind window, or the replay would lack some of the messages after it.
+// checkRewindTarget returns the cluster time at which a rewind to the message at a position begins. The message may
+// have any state, but must be in the rewind window, or the replay would lack some of the messages after it.
 func (m *Machine) checkRewindTarget(
 	c *Call, at api.Position, window time.Duration, s *shard,
 ) (from int64, refusal *api.Error, later bool) {
@@ -35,7 +39,11 @@ func (m *Machine) checkRewindTarget(
 	t := c.rewindTarget
 	if !t.read {
 		l := m.refs.lookup()
-		l.addMiss(cacheMiss{key: msgindex.Key{Shard: uint64(s.id), Lane: at.Lane}, seq: at.Seq, read: t.resolve})
+		miss := cacheMiss{key: msgindex.Key{Shard: uint64(s.id), Lane: at.Lane}, seq: at.Seq, read: t.resolve}
+		if lane, found := m.b.Lane(s.id, at.Lane); found && isDueLane(at.Lane, m.timeOf(s.id)) {
+			miss.read = func(refs *msgindex.Log, w *cacheMiss) error { return t.resolveDue(refs, w, lane) }
+		}
+		l.addMiss(miss)
 		m.await(c, s, l)
 		return 0, nil, true
 	}
@@ -46,6 +54,9 @@ func (m *Machine) checkRewindTarget(
 	if len(runs) == 0 || runs[0].LaneSeq != t.at { // the references outlast a purged message
 		return 0, api.ErrRewindMessage, false
 	}
+	if t.folded {
+		t.ref.Time = startOfFoldSpan(at.Lane)
+	}
 	return t.ref.Time, nil, false
 }
 
@@ -55,9 +66,25 @@ func (t *rewindTarget) resolve(refs *msgindex.Log, w *cacheMiss) (err error) {
 	return err
 }
 
-// isIn reports whether a lane has the target's position, which a fold may have changed. t may be nil.
+// resolveDue is resolve for a message of a lane that is due.
+func (t *rewindTarget) resolveDue(refs *msgindex.Log, w *cacheMiss, lane broker.LaneInfo) error {
+	first, hasFirst, err := refs.Resolve(w.key, lane.Floor)
+	if err != nil {
+		return err
+	}
+	last, hasLast, err := refs.Resolve(w.key, lane.Tail-1)
+	if err != nil {
+		return err
+	}
+	err = t.resolve(refs, w)
+	t.ref.Time = lane.Lane
+	t.folded = hasFirst && hasLast && mayBeFolded(lane.Lane, last.Time-first.Time)
+	return err
+}
+
+// isIn reports whether a lane goes back to the target's position, which a fold may have changed. t may be nil.
 func (t *rewindTarget) isIn(i broker.LaneInfo) bool {
-	return t != nil && t.at.Lane == i.Lane && t.at.Seq >= i.Low
+	return t != nil && !t.folded && t.at.Lane == i.Lane && t.at.Seq >= i.Low
 }
 
 // mayTie reports whether a lane may have messages of the target's millisecond, which would begin at seq. t may be nil.
@@ -71,7 +98,7 @@ func (t *rewindTarget) mayTie(refs *msgindex.Log, k msgindex.Key, seq, tail uint
 
 // skipEarlier advances seq past the messages of the target's millisecond that precede it in the log. It reads the disk.
 func (t *rewindTarget) skipEarlier(refs *msgindex.Log, k msgindex.Key, seq, tail uint64) (uint64, error) {
-	if t.ref.Index <= t.copiedUpTo {
+	if t.ref.Index <= t.copiedUpTo || t.folded {
 		return seq, nil
 	}
 	for ; seq < tail; seq++ {

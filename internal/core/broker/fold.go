@@ -32,11 +32,10 @@ func (b *Broker) Spent(id api.ShardID) int {
 	return 0
 }
 
-// Foldable returns between minCount and maxCount lanes of a shard, due at from or later, that are worth folding into one. It returns
-// none if there are fewer.
-func (b *Broker) Foldable(id api.ShardID, from int64, minCount, maxCount int, span int64) []command.Folded {
+// Foldable is queue.Shard.Foldable.
+func (b *Broker) Foldable(id api.ShardID, from, span int64) (lanes []command.Folded, next int64) {
 	if s := b.shards[id]; s != nil {
-		return s.Foldable(from, minCount, maxCount, span)
+		return s.Foldable(from, span)
 	}
-	return nil
+	return nil, 0
 }

@@ -8,8 +8,8 @@ import (
 // Fold merges lanes whose messages are all deleted, and which only a rewind could restore. There is one lane per due time, so
 // without folding the state could grow with every delayed message in the rewind window.
 //
-// The new lane has the due time of the last merged lane. It holds the n messages from seq on in send order, which is all that a
-// rewind needs. If any lane no longer matches its description, Fold changes nothing and returns false.
+// The new lane has the due time of the last merged lane. It holds the n messages from seq on in send order, and their
+// own due times are lost. If any lane no longer matches its description, Fold changes nothing and returns false.
 func (s *Shard) Fold(lanes []command.Folded, n uint64) (due int64, seq uint64, ok bool) {
 	if !s.canFold(lanes, n) {
 		return 0, 0, false
@@ -54,28 +54,28 @@ func (s *Shard) Spent() int {
 // manyMessages is the size above which a lane is not worth folding. Most lanes that are the result of a fold are larger.
 const manyMessages = 16
 
-// Foldable returns up to maxCount lanes, due at from or later, that can be folded into one, or none if there are fewer than
-// minCount. Their due times are at most span milliseconds apart, because rewound messages are retained as if all had become due with
-// the last lane.
-func (s *Shard) Foldable(from int64, minCount, maxCount int, span int64) (lanes []command.Folded) {
-	if s.Spent() < minCount {
-		return nil
+// maxFoldSearch is the number of lanes after which one call of Foldable begins no further span.
+const maxFoldSearch = 1 << 16
+
+// Foldable returns the lanes of the first span, from the due time from on, that has at least two lanes worth folding.
+// The spans begin at the multiples of span milliseconds. The search continues at next, which is 0 if no lane is left.
+// If it reaches maxFoldSearch first, it returns no lanes.
+func (s *Shard) Foldable(from, span int64) (lanes []command.Folded, next int64) {
+	if s.Spent() == 0 {
+		return nil, 0
 	}
-	for w := walkSpent(&s.delayed.spent, from); w.lane.id != 0 && len(lanes) < maxCount; w.next() {
-		l := &w.lane
-		if l.tail-l.floor > manyMessages {
-			continue
-		}
-		if len(lanes) > 0 && l.id-lanes[0].Lane > span {
-			if len(lanes) >= minCount {
-				break
+	w := walkSpent(&s.delayed.spent, from)
+	for visited := 0; w.lane.id != 0 && len(lanes) < 2 && visited < maxFoldSearch; {
+		lanes = lanes[:0]
+		for current := w.lane.id / span; w.lane.id != 0 && w.lane.id/span == current; w.next() {
+			visited++
+			if l := &w.lane; l.tail-l.floor <= manyMessages {
+				lanes = append(lanes, command.Folded{Lane: l.id, Floor: l.floor, Tail: l.tail})
 			}
-			lanes = lanes[:0]
 		}
-		lanes = append(lanes, command.Folded{Lane: l.id, Floor: l.floor, Tail: l.tail})
 	}
-	if len(lanes) < minCount {
-		return nil
+	if len(lanes) < 2 {
+		return nil, w.lane.id
 	}
-	return lanes
+	return lanes, w.lane.id
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
-// spent is compact storage for spent lanes: delayed lanes whose messages are all deleted and can all be rewound. There is one for
-// each due time within the rewind window, until hundreds are folded into one; before level 2 there may be millions.
+// spent is compact storage for spent lanes: delayed lanes whose messages are all deleted and can all be rewound. There
+// is one for each due time within the rewind window, until those of a second are folded into one; before level 2 there
+// may be millions.
 //
 // Most spent lanes never change again until they leave the rewind window. Here each takes about six bytes, and the totals are known
 // without a scan. A lane is taken out before it is changed.

@@ -133,7 +133,7 @@ type queue struct {
 	drainEnd       time.Duration // return time of the drain's last operation; 0 if there was no drain
 	minID, maxID   api.MsgID     // seen in the drain
 
-	requeued map[int64]bool // send times of messages that may have been stored again; a rewind goes by that later time
+	requeued map[int64]bool // send times of delayed messages; a rewind goes by their due times, which are later
 
 	groups     groupPolicy
 	deliveries []*delivery

@@ -68,9 +68,10 @@ func (c *checker) checkRewinds(m *message) {
 		if d.deleted == nil || d.op.Lock == 0 {
 			continue
 		}
-		q := c.queue(d.op.Queue)
+		q, delay := c.queue(d.op.Queue), c.delayBeforeWindow(m, d)
 		for _, rw := range q.rewinds {
-			if rw.Outcome != OK || rw.Call <= d.deleted.Return || rw.To > d.Enqueued || !c.inWindow(d, rw, q) || q.clearedSince(d.op.Call) {
+			covers := rw.To <= d.Enqueued+delay.Milliseconds() && c.inWindow(d, delay, rw, q)
+			if rw.Outcome != OK || rw.Call <= d.deleted.Return || !covers || q.clearedSince(d.op.Call) {
 				continue
 			}
 			// An earlier rewind may have restored the message already, and it may have been consumed since.
@@ -84,9 +85,18 @@ func (c *checker) checkRewinds(m *message) {
 	}
 }
 
+// delayBeforeWindow returns how long after its send time the message of d entered the rewind window, at the least.
+func (c *checker) delayBeforeWindow(m *message, d *delivery) time.Duration {
+	s := c.bodyOf(d)
+	if s == nil || s.op.Queue != d.op.Queue || c.queue(d.op.Queue).groups.fifo || m.mayBeRescheduled() {
+		return 0
+	}
+	return s.delay
+}
+
 // inWindow reports whether the message was certainly rewindable when the rewind was applied: all settings that the queue ever had
 // kept deleted messages, and for long enough.
-func (c *checker) inWindow(d *delivery, rw *Op, q *queue) bool {
+func (c *checker) inWindow(d *delivery, delay time.Duration, rw *Op, q *queue) bool {
 	if len(q.settings) == 0 {
 		return false
 	}
@@ -94,7 +104,7 @@ func (c *checker) inWindow(d *delivery, rw *Op, q *queue) bool {
 	for _, s := range q.settings {
 		shortest = min(shortest, s.Settings.Rewind)
 	}
-	age := d.age() + c.clusterTime(rw.Return) - c.clusterTime(d.op.Call)
+	age := d.age() - delay + c.clusterTime(rw.Return) - c.clusterTime(d.op.Call)
 	return shortest > 0 && age < shortest-Eps(shortest)
 }
 

@@ -142,7 +142,9 @@ func TestRewindToAMessageIncludesLaterDelayedMessagesAndRefusesOthers(t *testing
 		}
 		require.Len(t, drain(), 6)
 		require.NoError(t, q.RewindToMessage(ctx, ids[3]))
-		require.ElementsMatch(t, []string{"3", "4", "5"}, drain())
+		require.ElementsMatch(t, []string{"3", "5"}, drain(), "4 was sent before 3 was due")
+		require.NoError(t, q.RewindToMessage(ctx, ids[4]))
+		require.ElementsMatch(t, []string{"1", "3", "4", "5"}, drain())
 
 		for _, position := range []string{"0-0-99", "0-5-0", "7-0-0", "0-9223372036854775807-1"} {
 			require.ErrorContains(t, q.RewindToPosition(ctx, position), api.ErrRewindMessage.Text)

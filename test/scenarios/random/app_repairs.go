@@ -85,7 +85,8 @@ func (a *app) rewind() {
 	var all []string
 	for _, group := range []string{"", "x", "y"} {
 		bodies, _ := a.send(queue, 1+a.choice.IntN(5), client.SendOptions{GroupID: group}, b)
-		all = append(all, bodies...)
+		delayed, _ := a.send(queue, 1+a.choice.IntN(2), client.SendOptions{GroupID: group, Delay: time.Second}, b)
+		all = slices.Concat(all, bodies, delayed)
 	}
 	a.drain(queue, b)
 	err := lacks(a.peek(queue, client.PeekOptions{State: client.StateDeleted}), all)

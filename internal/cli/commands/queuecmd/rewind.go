@@ -32,10 +32,12 @@ func queueRewind(a *app.App) *cobra.Command {
 		Use: "rewind NAME", Short: "restore deleted messages, from a time or a message on", Args: cmdline.ExactArgs("NAME"),
 		Long: "Makes deleted messages ready again, beginning at --to, --id or --position. That start must be within the queue's\n" +
 			"rewind period (see --rewind in cmq queue set).\n" +
+			"In a standard queue, a delayed message counts from its due time.\n" +
 			"Send times can be a second late, so a time with a fraction of a second goes back one more second. If the queue\n" +
-			"has several shards, only one has the given message. The others go back to one second before its send time.",
+			"has several shards, only one has the given message. The others go back to one second before its time.",
 	}
-	to := cmd.Flags().String("to", "", "earliest send time to restore: 2026-01-31T12:00:00.250Z, Unix seconds, or a duration before now")
+	to := cmd.Flags().String("to", "",
+		"earliest send or due time to restore: 2026-01-31T12:00:00.250Z, Unix seconds, or a duration before now")
 	id := cmd.Flags().String("id", "", "id of the first message to restore")
 	position := cmd.Flags().String("position", "", "position of the first message to restore, from cmq queue peek -o json")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
