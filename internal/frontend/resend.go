@@ -212,7 +212,8 @@ func (b *Backend) sendCopy(ctx context.Context, t Target, source api.TraceLocati
 		if s.Subscription.Protocol != api.ProtocolQueue {
 			return b.sendToEndpoint(ctx, t, by, s, m, fits)
 		}
-		queue, fits = s.Subscription.Endpoint, false // only the topic has accepted the message
+		queue = s.Subscription.Endpoint
+		fits = fits && !s.Subscription.Format.OfSNS() // as in a delivery, only SNS applies the queue's limit
 	}
 	q := b.unguarded.KnownQueue(t.owner, queue)
 	switch {

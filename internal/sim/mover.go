@@ -114,7 +114,7 @@ func (m *mover) find(id api.QueueID) (to transfer.Destination, ok bool) {
 	s := m.outbox
 	to = m.destination(s.to.id)
 	if s.maxAge > 0 && to.Set != m.source.Set && m.client.rng.chance(5) {
-		to.MaxMsgSize = 0
+		to.MaxMsgSize = 1
 	}
 	if newStream(m.v.w.cfg.Seed, "shared envelopes").chance(30) {
 		to.Convert, to.Shared = m.convert, &transfer.Shared{Form: "envelope", Convert: m.convertShared, Text: bodyPrefix}

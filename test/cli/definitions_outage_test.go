@@ -46,7 +46,7 @@ func TestOnlyARealApplyNeedsCounts(t *testing.T) {
 	standby, before := n.withoutCounts(), n.run("export")
 	require.Equal(t, before, n.run("export", "--endpoint", standby))
 
-	const file = "topics:\n  news:\n    subscriptions:\n      new: {queue: pay}\n"
+	const file = "topics:\n  news:\n    subscriptions:\n      new: {queue: pay, format: sns}\n"
 	for command, want := range map[string]struct {
 		code int
 		errs string

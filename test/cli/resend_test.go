@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/cmqtest"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cli"
@@ -172,6 +173,18 @@ func TestResendWorksWheneverTheQueueHadAcceptedTheMessage(t *testing.T) {
 	r.add(1, r.idOf("right"), "", api.PackedAttributes{}.WithKeys(api.MessageKeys{Priority: api.PriorityHigh}).Bytes())
 	r.run("queue resend failed 1")
 	require.Contains(t, r.run("queue peek right --state all -o json"), `"high"`)
+}
+
+func TestDeadLetterOfASubscriptionIsResentWhateverTheQueuesSizeLimit(t *testing.T) {
+	n, large := memoryNode{cmqtest.Start(t), t}, strings.Repeat("x", 2000)
+	n.says("queue create dead")
+	n.says("topic create news --retention 1m")
+	n.says("subscription create news s --queue small --dead-letter dead")
+	id := strings.TrimSpace(n.says("topic publish news " + large))
+	n.advanceUntil(large, "queue", "peek", "dead", "--body") // it expires while its queue is missing
+	n.says("queue create small --max-size 1K")
+	n.says("queue resend dead " + id)
+	require.Equal(t, large+"\n", n.says("receive small --body"))
 }
 
 func TestDelayBeyondTheAgeLimitOfAFIFOQueueIsRefused(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/cmqtest"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/commands/servercmd"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -31,7 +32,7 @@ func TestOnlyNewResourcesGetTheSafeDefaults(t *testing.T) {
 	r.run("queue create 1old --max-size 64K --max-messages 100000000")
 	r.run("topic create old --retention 24h")
 	file := fileWith(t, "queues: {1old: {}, 2new: {}}\ntopics: {old: {}, new: {subscriptions: {s: {queue: 1old}}}}")
-	require.Contains(t, r.warnings("apply -f "+file), "queue 1old accepts only 65536")
+	require.Empty(t, r.warnings("apply -f "+file))
 	require.Empty(t, r.warnings("diff -f "+file))
 	for line, want := range map[string]string{
 		"queue show left": `"max-size": "1M"`, "queue show 2new": `"max-size": "1M"`,
@@ -43,9 +44,32 @@ func TestOnlyNewResourcesGetTheSafeDefaults(t *testing.T) {
 	for name, want := range map[string]string{"left": "1000000000", "2new": "1000000000", "1old": "100000000"} {
 		require.Regexp(t, `"max-messages": ?`+want+`\b`, r.run("queue show "+name+" -o json"), name)
 	}
-	require.Contains(t, r.warnings("subscription create new small --queue 1old"), "accepts only 65536")
-	require.Empty(t, r.warnings("subscription create new large --queue 2new"))
 	r.run("topic set old --retention 15d")
+}
+
+func TestOnlyTheFormatsOfSNSWarnOfASmallQueue(t *testing.T) {
+	n := memoryNode{cmqtest.Start(t), t}
+	n.says("queue create small --max-size 64K")
+	n.says("queue create large")
+	n.says("topic create news")
+	apply := func(subscription string) string {
+		return "apply -f " + fileWith(t, "topics: {other: {subscriptions: {"+subscription+"}}}")
+	}
+	for _, step := range []struct {
+		line     string
+		warnings int
+	}{
+		{"subscription create news plain --queue small", 0},
+		{"subscription create news sns --queue small --format sns", 1},
+		{"subscription create news large --queue large --format sns", 0},
+		{"topic set news --max-size 512K", 1},
+		{apply("plain: {queue: small}"), 0},
+		{apply("sns: {queue: small, format: sns-raw}"), 1},
+	} {
+		code, _, errs := n.try("", strings.Fields(step.line)...)
+		require.Equal(t, exit.OK, code, errs)
+		require.Equal(t, step.warnings, strings.Count(errs, "accepts only 65536"), step.line)
+	}
 }
 
 func TestTopicIsCreatedAtAServerWithoutLongRetention(t *testing.T) {

@@ -106,7 +106,7 @@ func TestOnlyTheSubscriptionWithDeadLettersIsMarked(t *testing.T) {
 	n.run("queue", "create", "dead")
 	for name, size := range map[string]string{"small": "1K", "large": "64K"} {
 		n.run("queue", "create", name, "--max-size", size)
-		n.run("subscription", "create", "news", name, "--queue", name, "--dead-letter", "dead")
+		n.run("subscription", "create", "news", name, "--queue", name, "--dead-letter", "dead", "--format", "sns-raw")
 	}
 	n.run("topic", "publish", "news", strings.Repeat("x", 2000))
 	n.advanceUntil("cmq queue dead-letters dead", "subscription", "show", "news", "small")

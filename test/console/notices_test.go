@@ -23,6 +23,13 @@ func TestNewResourcesHaveSafeDefaultsAndRiskyChangesAreExplained(t *testing.T) {
 
 	s.postAccepted("new-queue", "name", "small", "maxMsgSize", "1024")
 	page := s.postAccepted("topic/news/subscribe", "subscription", "s", "protocol", "queue", "endpoint", "small")
+	require.NotContains(t, page, "accepts only")
+	s.postAccepted("topics", "name", "sales")
+	_, err = s.client.Topic("sales").Subscribe(ctx, "s", client.Subscription{
+		Protocol: client.ToQueue, Endpoint: "small", NotifyContentFormat: client.FormatSNS,
+	})
+	require.NoError(t, err)
+	_, page = s.post("topic/sales/settings", "maxMsgSize", "4096")
 	require.Contains(t, page, "queue small accepts only")
 
 	s.postAccepted("topic/news", "do", "pause", "subscription", "s")

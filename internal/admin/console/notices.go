@@ -78,6 +78,9 @@ func (v *pageRequest) subscriptionNotices(t *topicHead, name string) []string {
 func (r subscriptionRow) stored() int64 { return r.Waiting + r.Push.Status.FailedMessages }
 
 func (v *pageRequest) smallQueueNotices(s *api.Subscription, topicLimit int) []string {
+	if !s.Format.OfSNS() { // the other formats ignore the queue's limit
+		return nil
+	}
 	if s.Protocol != api.ProtocolQueue || strings.Contains(s.Endpoint, "/") { // the queue of another account
 		return nil
 	}

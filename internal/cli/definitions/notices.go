@@ -45,20 +45,20 @@ func (p *Plan) warnOfNewURLs(ctx context.Context) {
 	}
 }
 
-// warnOfSmallQueues warns about the subscriptions in the file whose queues do not accept the largest messages of their
-// topics, if the plan creates the subscription or changes one of the two limits.
+// warnOfSmallQueues warns about the SNS subscriptions in the file whose queues do not accept the largest messages of
+// their topics, if the plan creates the subscription or changes one of the two limits.
 func (p *Plan) warnOfSmallQueues(ctx context.Context, want, current *Set) {
 	for _, t := range sortedByName(want.topics) {
 		old := cmp.Or(current.topics[api.FoldName(t.name)], new(topicDefinition))
 		topicLimit := cmp.Or(t.settings.MaxMsgSize, old.settings.MaxMsgSize, api.SafeTopicMsgSize)
 		for _, d := range sortedByName(t.subscriptions) {
-			if d.settings.Protocol != client.ToQueue {
+			existing := cmp.Or(old.subscriptions[api.FoldName(d.name)], old.subscribedBySNS(d))
+			if d.settings.Protocol != client.ToQueue || !cmp.Or(existing, d).ofSNS() {
 				continue
 			}
 			queue := d.settings.Endpoint
-			exists := old.subscriptions[api.FoldName(d.name)] != nil || old.subscribedBySNS(d) != nil
 			limit, stored := want.sizeLimitOf(queue), current.sizeLimitOf(queue)
-			if exists && topicLimit == old.settings.MaxMsgSize && cmp.Or(limit, stored) == stored {
+			if existing != nil && topicLimit == old.settings.MaxMsgSize && cmp.Or(limit, stored) == stored {
 				continue
 			}
 			limit = cmp.Or(limit, stored)

@@ -218,8 +218,8 @@ func (r *hotSetSearch) movable(t loadedShard, to *projectedSet) bool {
 		return !r.nearlyFull(t, len(t.ActiveShards()))
 	}
 	bytes := r.Size(r.from.id)
-	if !t.topic {
-		bytes = min(bytes, uint64(t.load.Backlog)*uint64(t.Attributes.MaxMsgSize))
+	if !t.topic { // the queue's own size limit does not apply to published messages and dead letters
+		bytes = min(bytes, uint64(t.load.Backlog)*uint64(api.DefaultLimits().MaxMsgSize.Max))
 	}
 	return !slices.ContainsFunc(r.Table.Set(to.id).Replicas, func(id api.NodeID) bool { return r.node(id).FreeBytes < bytes })
 }

@@ -68,7 +68,10 @@ func (f *Finder) Find(ctx context.Context, queue api.QueueID, source api.ShardID
 	if queue == 0 && f.subscriberIsFull(table, s) {
 		return to, false
 	}
-	to.FailFast, to.Sync = s.Format.OfSNS(), f.Meta.Sync
+	if s.Format.OfSNS() { // in the other formats, a queue gets every message that the topic has accepted
+		to.FailFast = true
+		to.MaxMsgSize = q.Attributes.MaxMsgSize
+	}
 	if s.UsesQueueDelay() {
 		to.Delay = q.Attributes.Delay
 	}

@@ -25,8 +25,6 @@ const (
 	// maxRequests limits the Mover's concurrent requests, not counting those of batchers and copies that take longer than heldAfter.
 	maxRequests = 32
 	callTimeout = 10 * time.Second
-	// syncTimeout is how long a message that is too large holds up its subscription while set 0 does not answer.
-	syncTimeout = time.Second
 	// heldAfter is the time after which a request no longer keeps other requests waiting. Its queue may be holding the reply for a
 	// mirror at the other site, which can take seconds.
 	heldAfter = 250 * time.Millisecond
@@ -157,7 +155,6 @@ func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
 	}
 	switch {
 	case step.Find != nil:
-		m.maybeSync(step.Find)
 		ctx, cancel := clock.WithTimeout(m.ctx, m.clock, callTimeout)
 		defer cancel()
 		to, ok := m.target(ctx, step.Find.Queue, j.source.Shard)
@@ -194,19 +191,6 @@ func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
 		defer m.clock.AfterFunc(heldAfter, release).Stop()
 	}
 	return j.source.Answered(m.call(step.Set, step.Request))
-}
-
-// maybeSync synchronizes the metadata if a lookup asks for that. Deliveries do not depend on set 0, so after a failure the
-// lookup uses what this node knows.
-func (m *Mover) maybeSync(find *transfer.Target) {
-	if find.Sync == nil {
-		return
-	}
-	ctx, cancel := clock.WithTimeout(m.ctx, m.clock, syncTimeout)
-	defer cancel()
-	if err := find.Sync(ctx); err != nil {
-		m.log.Debug("the size limit of a subscription's queue could not be confirmed", "error", err)
-	}
 }
 
 // reportGivenUp logs and counts the messages that have left an outbox without being delivered.

@@ -78,6 +78,9 @@ type target struct {
 	sub   *api.Subscription
 	queue *api.Queue // nil: it does not exist
 	quota int64      // of the queue's account; 0: none
+	// maxSize is the larger of the topic's and the queue's maximum message size. The queue's does not limit the copies,
+	// and the topic's may have been lowered since they were published.
+	maxSize int
 	// sets has the topic's set, and then each set of the queue. A set that has both stores each copy twice.
 	sets []*api.Set
 }
@@ -89,6 +92,9 @@ func targetOf(table *meta.Table, outbox api.ShardID) (to target, known bool) {
 		return to, false
 	}
 	to.queue = table.QueueOf(to.sub)
+	if to.queue != nil {
+		to.maxSize = max(table.TopicByID(to.sub.Topic).MaxMsgSize, to.queue.Attributes.MaxMsgSize)
+	}
 	if a := table.Account(to.sub.Account()); a != nil {
 		to.quota = a.Quotas.Backlog
 	}
@@ -170,7 +176,7 @@ func (b *Budget) roomOutside(to *target, leave margins, shares int64) api.Replay
 
 // maxWindow returns api.ReplayRoom.MaxWindow, which takes at most half of each of these margins.
 func (to *target) maxWindow(final margins) int64 {
-	window := min(maxWindow, final.bytes/2/int64(to.queue.Attributes.MaxMsgSize+copyOverhead))
+	window := min(maxWindow, final.bytes/2/int64(to.maxSize+copyOverhead))
 	if to.quota > 0 {
 		window = min(window, final.messages/2)
 	}

@@ -66,7 +66,7 @@ func (to *Destination) convertPrefix(messages []api.Message) (fit []Converted, r
 			return all[:i], nil, errs[i]
 		case all[i].Refusal != nil:
 			return all[:i], all[i].Refusal, nil
-		case all[i].Size > to.MaxMsgSize:
+		case to.MaxMsgSize > 0 && all[i].Size > to.MaxMsgSize:
 			return all[:i], sizeError{all[i].Size, to.MaxMsgSize}, nil
 		case i > 0 && size > moveBytes:
 			return all[:i], nil, nil

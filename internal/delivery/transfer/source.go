@@ -16,7 +16,6 @@
 package transfer
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"time"
@@ -57,13 +56,12 @@ var (
 
 // Destination is the shard of a queue that receives transferred messages.
 type Destination struct {
-	Deleted    bool // the queue no longer exists; of the other fields, only FailFast may be set
-	Set        api.SetID
-	Shard      api.ShardID
-	MaxMsgSize int         // of the queue, in bytes
-	Shards     []api.Shard // all shards of the queue
-	FIFO       bool
-	Linked     bool // the queue or the source's topic has a mirror, which cannot apply a reference
+	Deleted bool // the queue no longer exists; of the other fields, only FailFast may be set
+	Set     api.SetID
+	Shard   api.ShardID
+	Shards  []api.Shard // all shards of the queue
+	FIFO    bool
+	Linked  bool // the queue or the source's topic has a mirror, which cannot apply a reference
 
 	// Convert is set if the source is the shard of a subscription. It also applies to the subscription's dead letters.
 	Convert Converter
@@ -71,10 +69,10 @@ type Destination struct {
 	Shared *Shared
 	// Parallel is set if conversions are costly. It calls do for the numbers below n, on several processors, and waits for the calls.
 	Parallel func(n int, do func(i int))
-	// FailFast makes an outbox give up a message at once if the queue is Deleted or the message is too large, as SNS does.
+	// FailFast makes an outbox give up a message at once if the queue is Deleted, as SNS does.
 	FailFast bool
-	// Sync brings the metadata up to date, from which this destination was read. It may be nil.
-	Sync func(context.Context) error
+	// MaxMsgSize makes an outbox give up larger messages, as SNS does. With 0, the queue gets messages of any size.
+	MaxMsgSize int
 	// Delay delays the messages of an outbox, but not its dead letters.
 	Delay time.Duration
 
@@ -94,7 +92,7 @@ type Destination struct {
 // source's transfer numbers. It is never a spare shard, which cannot know what a lost set has stored.
 func DestinationOf(q *api.Queue, source api.ShardID) Destination {
 	home := q.ShardForKey(source.DedupKey())
-	to := Destination{Set: home.Set, Shard: home.ID, MaxMsgSize: q.Attributes.MaxMsgSize, Shards: q.Shards, FIFO: q.Attributes.Groups.FIFO}
+	to := Destination{Set: home.Set, Shard: home.ID, Shards: q.Shards, FIFO: q.Attributes.Groups.FIFO}
 	to.former, to.version = q.FormerOwners(source.DedupKey()), q.Version
 	to.Linked = q.Linked()
 	if q.ShardedByKey() {
@@ -113,7 +111,6 @@ type Source struct {
 	list     *api.Reply // the head of the transfer list
 	deaths   api.TransferListInfo
 	to       Destination // the destination of an outbox's messages
-	synced   bool        // the metadata was synchronized after the transfer list was read
 	givenUp  *GivenUp    // the messages that are being given up
 	cause    string      // api.Forget.Cause for them
 	backoff  time.Duration
@@ -171,7 +168,6 @@ type GivenUp struct {
 // Target identifies the queue that receives the messages. Queue 0 means the endpoint of the subscription that owns the outbox.
 type Target struct {
 	Queue api.QueueID
-	Sync  func(context.Context) error // if it is set, call it before the lookup
 }
 
 // Begin returns the step that reads the head of the transfer list.
@@ -186,7 +182,7 @@ func (s *Source) Begin() Step {
 	if s.limit > 0 {
 		batch = min(batch, s.limit)
 	}
-	s.phase, s.forwarded, s.synced = listing, 0, false
+	s.phase, s.forwarded = listing, 0
 	return Step{Set: s.Set, Request: api.Request{Shard: s.Shard, Call: &api.TransferList{Max: batch}}}
 }
 
@@ -272,10 +268,8 @@ func (s *Source) Found(to Destination, ok bool) Step {
 	switch {
 	case err != nil:
 		return s.fail(err)
-	case len(fit) == 0 && to.FailFast:
-		return s.giveUp(1, refusal)
 	case len(fit) == 0:
-		return s.tooLong(&to, refusal)
+		return s.giveUp(1, refusal)
 	case len(fit) < len(s.list.Messages):
 		s.list.Upto = 0
 	}
@@ -357,15 +351,6 @@ func (s *Source) copy(to Destination) Step {
 func (s *Source) reclaim() Step {
 	s.phase = forgetting
 	return Step{Set: s.Set, Request: api.Request{Shard: s.Shard, Call: &api.Job{TakeBack: s.list.FirstTransfer + uint64(len(s.list.Messages))}}}
-}
-
-// tooLong gives up an outbox's first message, which is too large for its queue.
-func (s *Source) tooLong(to *Destination, refusal error) Step {
-	if to.Sync != nil && !s.synced { // the limit may have been raised before the message was published
-		s.synced = true
-		return Step{Find: &Target{Sync: to.Sync}}
-	}
-	return s.giveUp(1, refusal)
 }
 
 // giveUp moves the outbox's first n messages to the subscription's dead-letter queue. If there is none, it forgets

@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -111,6 +110,7 @@ func TestOutboxes(t *testing.T) {
 		{"another set", transferList(9, 1, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "offer 2 to set 2"},
 		{"the second is too long", transferList(9, 1, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "offer 1 to set 2"},
 		{"the first is", transferList(0, 10, 1), Destination{Set: 2, MaxMsgSize: 9}, "find 0", "forget 8 at 1"},
+		{"no size limit", transferList(0, 10, 1), Destination{Set: 2}, "find 0", "offer 2 to set 2"},
 		{"overdue", &api.Reply{Destination: 9, FirstTransfer: 7, Overdue: 1, Messages: transferList(9, 1, 1).Messages}, Destination{Set: 2}, "find 9", "transfer 7 at 2"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -131,16 +131,6 @@ func TestOversizedMessageIsGivenUpAtOnce(t *testing.T) {
 	require.Equal(t, "find 9", describe(s.Found(to, true)))
 	require.Equal(t, "transfer 7 at 2", describe(s.Found(to, true)))
 	require.Equal(t, "forget 8 at 1", describe(s.Answered(&api.Reply{NextTransfer: 8}, nil)))
-}
-
-func TestOversizedMessageIsCheckedAgainstCurrentMetadata(t *testing.T) {
-	for limit, want := range map[int]string{9: "forget 8 at 1", 10: "offer 2 to set 2"} {
-		to := Destination{Set: 2, MaxMsgSize: 9, Sync: func(context.Context) error { return nil }}
-		s := listed(transferList(0, 10, 1))
-		require.NotNil(t, s.Found(to, true).Find.Sync)
-		to.MaxMsgSize = limit
-		require.Equal(t, want, describe(s.Found(to, true)))
-	}
 }
 
 // TestBackoffGrows checks that the backoff grows up to its limit, and that a successful move or a metadata change resets it.

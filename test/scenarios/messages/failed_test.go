@@ -240,13 +240,11 @@ func TestRedrivenDeadLetterKeepsItsTags(t *testing.T) {
 	})
 }
 
-func TestMessageThatIsTooLargeForItsQueueFailsAtOnce(t *testing.T) {
+func TestSNSMessageThatIsTooLargeForItsQueueFailsAtOnce(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		c, large := startSNSTopic(t, api.TopicSettings{}), strings.Repeat("x", 2000)
 		c.createQueue("billing", api.QueueSettings{MaxMsgSize: new(int64(1024))})
-		topic := c.CMQ(1).Topic("news")
-		_, err := topic.Subscribe(c.Context(), "s", client.Subscription{Protocol: client.ToQueue, Endpoint: "billing"})
-		require.NoError(t, err)
+		c.subscribe("s", api.FormatSNSRaw, toQueue("billing"))
 		began := time.Now()
 		for _, body := range []string{large, large, "small"} {
 			c.publish(body, api.MessageAttributes{})

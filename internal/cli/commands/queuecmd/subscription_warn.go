@@ -22,7 +22,7 @@ func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, to
 		return // the change has succeeded, and the warnings are optional
 	}
 	if at, err := t.Attributes(ctx); err == nil {
-		if s.Protocol == client.ToQueue {
+		if usesQueueSizeLimit(&s.Subscription) {
 			warnAboutSmallQueue(ctx, a, c.Queue(s.Endpoint), at.MaxMsgSize)
 		}
 		if text := settings.IgnoredFilterWarning(at.Filter, &s.Subscription, "--"); text != "" {
@@ -70,11 +70,18 @@ func warnAboutSkippedDelay(ctx context.Context, a *app.App, c *client.Client, qu
 	}
 }
 
-// warnAboutSmallQueues warns about the subscribed queues that do not accept the largest messages of a topic.
+func usesQueueSizeLimit(s *client.Subscription) bool {
+	return s.Protocol == client.ToQueue && api.Format(s.NotifyContentFormat).OfSNS()
+}
+
+// warnAboutSmallQueues warns about the subscribed queues that do not get the largest messages of a topic.
 func warnAboutSmallQueues(ctx context.Context, a *app.App, c *client.Client, t *client.Topic, topicLimit int) {
 	all, _ := connection.AllSubscriptions(ctx, t, "") // the warnings are optional
 	for _, s := range all {
-		if s.Protocol == client.ToQueue && api.ValidQueueName(s.Endpoint) {
+		if s.Protocol != client.ToQueue || !api.ValidQueueName(s.Endpoint) {
+			continue
+		}
+		if at, err := t.Subscription(ctx, s.Name); err == nil && usesQueueSizeLimit(&at.Subscription) {
 			warnAboutSmallQueue(ctx, a, c.Queue(s.Endpoint), topicLimit)
 		}
 	}
