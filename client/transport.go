@@ -41,6 +41,8 @@ func (c *Client) newHTTPTransport() httpTransport {
 	t.MaxIdleConnsPerHost = 256 // the default of 2 would make a new connection for most concurrent requests
 	t.MaxIdleConns = 1024
 	t.IdleConnTimeout = maxIdleTime
+	// In HTTP/2 a request that times out leaves its connection open, so later requests would use a dead one again.
+	t.HTTP2 = &http.HTTP2Config{SendPingTimeout: DefaultTimeout, PingTimeout: DefaultTimeout}
 	if c.settings.tls != nil {
 		t.TLSClientConfig = c.settings.tls.Clone()
 	}

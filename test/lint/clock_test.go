@@ -23,7 +23,7 @@ var realTimeCalls = []string{
 // other side does not follow that clock.
 var mayUseRealTime = map[string][]string{
 	"implements the real clock": {"base/clock"},
-	"does not run in a node":    {"cli/...", "iam/awscredentials", "delivery/agent", "ops/backup/progress.go", "ops/backup/runtime.go", "ops/backup/s3.go", "ops/kube", "ops/recovery", "site/witness", "base/stdio", "frontend/frontendtest"},
+	"does not run in a node":    {"cli/...", "iam/awscredentials", "delivery/agent", "ops/backup/runtime.go", "ops/backup/s3.go", "ops/kube", "ops/recovery", "site/witness", "base/stdio", "frontend/frontendtest"},
 	"advances the node's clock": {"testserver"},
 	"absence of nodes":          {"cluster/placement/lost_sets.go"},
 	"waits for a key command":   {"iam/secret/source.go"},
@@ -31,7 +31,7 @@ var mayUseRealTime = map[string][]string{
 	"socket deadlines and timeouts of network I/O": {
 		"frontend/http1", "frontend/tlsconn", "frontend/httpcall/peer.go", "frontend/cmqtcp/conn.go", "frontend/cmqtcp/server.go", "frontend/cmqtcp/frame.go",
 		"frontend/cmqtcp/outbox.go", "admin/console/console.go", "raft/transport", "site/link", "delivery/push/mail", "delivery/push/web/client.go",
-		"delivery/push/service", "observe/monitor/service.go",
+		"delivery/push/service", "observe/monitor/service.go", "base/httpclient",
 	},
 	"timeout of a request of a client or operator, which must not fail because the node's clock is advanced meanwhile": {
 		"frontend/guard.go", "frontend/httpcall/await.go", "frontend/httpcall/call.go", "frontend/cmqhttp/api3.go", "frontend/cmqhttp/handler.go",

@@ -93,14 +93,33 @@ func (c *Client) Via(id api.NodeID) *Client {
 	return &relayed
 }
 
+// ForTransfer returns a client whose Timeout limits the time without progress, and not the whole request.
+func (c *Client) ForTransfer() *Client {
+	if c.Timeout == 0 {
+		return c
+	}
+	patient := *c
+	patient.Transport = httpclient.IdleTransport{Next: c.transport(), Limit: c.Timeout}
+	patient.Timeout = 0
+	return &patient
+}
+
+func (c *Client) transport() http.RoundTripper {
+	if c.Transport == nil {
+		return httpclient.Direct()
+	}
+	return c.Transport
+}
+
 // Call sends the request, and returns the response. query may be nil. After a Route.NegativeResult it returns both the response and an error.
 func (e Get[Response]) Call(ctx context.Context, c *Client, query url.Values) (Response, error) {
 	return call[Response](ctx, c, &e.Route, query, nil)
 }
 
-// Stream sends the request, and copies the body of a successful response to w while it arrives. The body may have any size.
+// Stream sends the request, and copies the body of a successful response to w while it arrives. The body may
+// have any size, so c.Timeout limits only the time without progress.
 func (e Get[Response]) Stream(ctx context.Context, c *Client, query url.Values, w io.Writer) error {
-	return c.send(ctx, &e.Route, query, nil, func(response *http.Response) error {
+	return c.ForTransfer().send(ctx, &e.Route, query, nil, func(response *http.Response) error {
 		if response.StatusCode == http.StatusOK && response.Header.Get(NodeHeader) != "" {
 			_, err := io.Copy(w, response.Body)
 			return err
@@ -153,26 +172,35 @@ func call[Response any](ctx context.Context, c *Client, route *Route, query url.
 
 // send sends one request, and passes the response to read.
 func (c *Client) send(ctx context.Context, route *Route, query url.Values, body []byte, read func(*http.Response) error) error {
-	if c.Timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.Timeout)
-		defer cancel()
+	if c.Timeout == 0 {
+		return c.exchange(ctx, route, query, body, read)
 	}
+	limited, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	err := c.exchange(limited, route, query, body, read)
+	if ctx.Err() == nil && limited.Err() != nil && errors.Is(err, context.DeadlineExceeded) {
+		return &UnreachableError{URL: c.URL, Err: timeoutError{c.Timeout, route.Method != http.MethodGet}}
+	}
+	return err
+}
+
+// exchange is send without c.Timeout.
+func (c *Client) exchange(
+	ctx context.Context, route *Route, query url.Values, body []byte, read func(*http.Response) error,
+) error {
 	request, err := c.newRequest(ctx, route, query, body)
 	if err != nil {
 		return err
 	}
-	transport := c.Transport
-	if transport == nil {
-		transport = httpclient.Direct()
-	}
-	client := httpclient.New(transport, 0)
+	client := httpclient.New(c.transport(), 0)
 	client.CheckRedirect = c.checkRedirect
 	response, err := client.Do(request)
 	if failure, ok := errors.AsType[*net.OpError](err); ok {
 		return &UnreachableError{URL: c.URL, Err: failure}
 	}
 	switch {
+	case httpclient.IsTimeout(err) && ctx.Err() == nil: // in the TLS handshake
+		return &UnreachableError{URL: c.URL, Err: errors.Unwrap(err)}
 	case err != nil && ctx.Err() == nil:
 		return &NotAdminError{URL: c.URL, Err: err}
 	case err != nil:

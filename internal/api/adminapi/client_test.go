@@ -97,6 +97,9 @@ func TestTimeout(t *testing.T) {
 	defer silent.Close()
 	_, err := GetState.Call(t.Context(), &Client{URL: silent.URL, Timeout: time.Millisecond}, nil)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
+	require.ErrorContains(t, err, "no response within 1ms;")
+	_, err = FinalizeUpgrade.Call(t.Context(), &Client{URL: silent.URL, Timeout: time.Millisecond}, nil)
+	require.ErrorContains(t, err, "no response within 1ms (the request may have been carried out)")
 }
 
 func TestEqualRequestsOverHTTPSGetValidAndDifferentSignatures(t *testing.T) {

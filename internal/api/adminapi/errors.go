@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -10,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
@@ -216,7 +218,7 @@ func inferCode(status int, message string) Code {
 	return CodeOther
 }
 
-// UnreachableError means that the connection to an admin address has failed.
+// UnreachableError means that the connection to an admin address has failed, or has timed out.
 type UnreachableError struct {
 	URL string
 	Err error
@@ -233,6 +235,21 @@ func (e *UnreachableError) BeforeSending() bool {
 	failure, ok := errors.AsType[*net.OpError](e.Err)
 	return ok && failure.Op == "dial"
 }
+
+// timeoutError means that Client.Timeout has ended a request.
+type timeoutError struct {
+	limit     time.Duration
+	mayChange bool // the request does not only read
+}
+
+func (e timeoutError) Error() string {
+	if e.mayChange {
+		return fmt.Sprintf("no response within %v (the request may have been carried out)", e.limit)
+	}
+	return fmt.Sprintf("no response within %v", e.limit)
+}
+
+func (timeoutError) Unwrap() error { return context.DeadlineExceeded }
 
 // NotAdminError means that another kind of service listens at an address, or that its certificate is not accepted.
 type NotAdminError struct {

@@ -146,7 +146,7 @@ func (i *Issuer) readKeySet(ctx context.Context) ([]byte, error) {
 }
 
 func (i *Issuer) download(ctx context.Context, address string) ([]byte, error) {
-	client, err := i.httpClient()
+	client, err := i.httpClient(fetchTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -173,7 +173,7 @@ func (i *Issuer) download(ctx context.Context, address string) ([]byte, error) {
 }
 
 // httpClient returns a client for requests to the issuer. It keeps no connections, and follows no redirect, which could lead to plaintext.
-func (i *Issuer) httpClient() (*http.Client, error) {
+func (i *Issuer) httpClient(timeout time.Duration) (*http.Client, error) {
 	config := new(tls.Config)
 	if i.CAFile != "" {
 		certificates, err := bom.ReadFile(i.CAFile)
@@ -185,16 +185,17 @@ func (i *Issuer) httpClient() (*http.Client, error) {
 			return nil, fmt.Errorf("%s contains no certificate in PEM format", i.CAFile)
 		}
 	}
-	return httpclient.New(httpclient.Transport(httpclient.Options{Proxy: true, TLS: config}), fetchTimeout), nil
+	transport := httpclient.Transport(httpclient.Options{Proxy: true, TLS: config, SetupTimeout: timeout})
+	return httpclient.New(transport, timeout), nil
 }
 
 // withHTTPClient returns a context with which the libraries use httpClient.
 func (i *Issuer) withHTTPClient(ctx context.Context, timeout time.Duration) (context.Context, error) {
-	client, err := i.httpClient()
+	client, err := i.httpClient(timeout)
 	if err != nil {
 		return nil, err
 	}
-	client.Timeout, client.Transport = timeout, boundedTransport{client.Transport}
+	client.Transport = boundedTransport{client.Transport}
 	return gooidc.ClientContext(ctx, client), nil
 }
 

@@ -192,7 +192,7 @@ func (s *S3) doOnce(ctx context.Context, method string, u *url.URL, data []byte)
 	}
 	signedFor := s.region()
 	key.Sign(req, data, auth.Scope{Region: signedFor, Service: auth.ServiceS3})
-	client := httpclient.New(IdleTransport{Next: s.Transport, Limit: s3IdleLimit}, 0)
+	client := httpclient.New(httpclient.IdleTransport{Next: s.Transport, Limit: s3IdleLimit}, 0)
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, true, fmt.Errorf("%s: %w", s, err)

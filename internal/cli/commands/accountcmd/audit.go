@@ -108,7 +108,7 @@ func auditQuery(o *app.Operator, from string) (url.Values, error) {
 func auditLines(o *app.Operator, cmd *cobra.Command, query url.Values) ([]byte, error) {
 	ctx, stop := interrupt.Context(cmd.Context())
 	defer stop()
-	var lines bytes.Buffer // not the output itself: a slow reader would use up the timeout of the request
+	var lines bytes.Buffer
 	err := o.Call(func(c *adminapi.Client) error { return adminapi.GetAuditLog.Stream(ctx, c, query, &lines) })
 	return lines.Bytes(), err
 }

@@ -92,7 +92,7 @@ func clusterStatusCommand(a *app.App) *cobra.Command {
 			return errors.New(err.Error()) // exit code 1, because 2 means that nodes could not be queried
 		}
 		look, err := doctor.Cluster(ctx, client)
-		if errors.As(err, new(*net.OpError)) {
+		if errors.As(err, new(*adminapi.UnreachableError)) || errors.As(err, new(*net.OpError)) {
 			return exit.UnreachableError{Err: err}
 		}
 		if err != nil {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/ops/backup"
@@ -185,8 +184,7 @@ func (s *backupSource) Ask(ctx context.Context, id api.SetID, q *api.AskReplica)
 	query.Set(adminapi.RecipientParam, s.recipient.PublicKey())
 	var answer []byte
 	err := node.Call(func(c *adminapi.Client) (err error) {
-		limitIdleTime(c)
-		answer, err = adminapi.ReadReplica.CallWithQuery(ctx, c, query, &q.Message)
+		answer, err = adminapi.ReadReplica.CallWithQuery(ctx, c.ForTransfer(), query, &q.Message)
 		return err
 	})
 	if err == nil {
@@ -199,14 +197,6 @@ func (s *backupSource) Ask(ctx context.Context, id api.SetID, q *api.AskReplica)
 		return nil, fmt.Errorf("set %d: %w (usually the leader has changed, or its disk is nearly full)", id, backup.ErrNotKept)
 	}
 	return nil, s.failOver(ctx, node, err) // the node may be down, stopping or partitioned from the leader, or a proxy responds in its place
-}
-
-// limitIdleTime makes the client's timeout apply to the time without progress, and not to the whole request.
-func limitIdleTime(c *adminapi.Client) {
-	if c.Transport == nil {
-		c.Transport = httpclient.Direct()
-	}
-	c.Transport, c.Timeout = backup.IdleTransport{Next: c.Transport, Limit: c.Timeout}, 0
 }
 
 func (s *backupSource) inUse() (node *adminNode, verified bool) {

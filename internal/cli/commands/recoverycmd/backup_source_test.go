@@ -100,8 +100,7 @@ func TestBackupRequestIsTimedByProgress(t *testing.T) {
 			c, err := adminapi.NewClient("127.0.0.1:1")
 			require.NoError(t, err)
 			c.Transport = &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return near, nil }}
-			limitIdleTime(c)
-			return adminapi.ReadReplica.Call(t.Context(), c, new([]byte))
+			return adminapi.ReadReplica.Call(t.Context(), c.ForTransfer(), new([]byte))
 		}
 		response, err := read(adminapi.DefaultTimeout / 2)
 		require.NoError(t, err)

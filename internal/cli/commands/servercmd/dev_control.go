@@ -129,15 +129,18 @@ func devClearFaults(a *app.App) *cobra.Command {
 	return cmd
 }
 
-// changeAndWait is app.Change without a time limit. An advance may wait for slow push endpoints, and a reset waits for an advance. The
-// server limits that time, and its error says how far the clock has moved.
+// longChangeTimeout outlasts the server's own limits, whose error says how far the clock has moved. An advance or a
+// reset may take a minute, and may first wait for another one.
+const longChangeTimeout = 2*time.Minute + adminapi.DefaultTimeout
+
+// changeAndWait is app.Change with longChangeTimeout.
 func changeAndWait[Request any](
 	cmd *cobra.Command, o *app.Operator, endpoint adminapi.Post[Request, adminapi.DevStatus], request *Request,
 ) (status adminapi.DevStatus, err error) {
 	ctx, stop := interrupt.Context(cmd.Context())
 	defer stop()
 	err = o.Call(func(c *adminapi.Client) error {
-		c.Timeout = 0
+		c.Timeout = longChangeTimeout
 		status, err = endpoint.Call(ctx, c, request)
 		return err
 	})

@@ -16,6 +16,10 @@ type systemdNotifier struct {
 // notifyGrace is the time that the service manager is asked to wait beyond the node's own shutdown deadline.
 const notifyGrace = 15 * time.Second
 
+// notifyTimeout limits the wait for a service manager that reads nothing. It is well below notifyGrace, so that a
+// shutdown still has its whole time.
+const notifyTimeout = 5 * time.Second
+
 // newNotifier connects to the socket that NOTIFY_SOCKET names. The notifier is usable even if there is an error.
 func newNotifier(socket string) (*systemdNotifier, error) {
 	if socket == "" {
@@ -28,9 +32,11 @@ func newNotifier(socket string) (*systemdNotifier, error) {
 	return &systemdNotifier{conn}, nil
 }
 
-// send sends lines and ignores errors, because a node keeps running without its service manager.
+// send sends lines and ignores errors, because a node keeps running without its service manager. A write blocks
+// while the manager's socket is full.
 func (n *systemdNotifier) send(lines string) {
 	if n.conn != nil {
+		n.conn.SetWriteDeadline(time.Now().Add(notifyTimeout))
 		n.conn.Write([]byte(lines))
 	}
 }

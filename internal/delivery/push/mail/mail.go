@@ -82,7 +82,7 @@ func (t *Target) Deliver(ctx context.Context, d *push.Delivery) error {
 	if err := t.submit(ctx, to, m); err != nil {
 		f := &push.Failure{Reason: push.Unreachable, Err: fmt.Errorf("SMTP server %s: %w", t.server.Addr, err)}
 		_, f.OfRelay = errors.AsType[sessionError](err)
-		if errors.Is(err, os.ErrDeadlineExceeded) {
+		if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
 			f.Reason = push.TimedOut
 		}
 		if errors.Is(err, errNoRecipient) {

@@ -110,8 +110,12 @@ func (c *Client) pool(ca string) (*pool, error) {
 			}
 		}
 		c.forgetOldest()
-		options := httpclient.Options{Dial: c.guard.Dial, TLS: conf, IdleConnections: c.hosts.maxIdlePerHost()}
-		p = &pool{Transport: httpclient.Transport(options)}
+		p = &pool{Transport: httpclient.Transport(httpclient.Options{
+			Dial: c.guard.Dial, TLS: conf, IdleConnections: c.hosts.maxIdlePerHost(), SetupTimeout: c.timeout,
+		})}
+		// A request that finds another connection leaves its own attempt to connect running. Without this limit, a host
+		// that answers on old connections and stalls new ones would cost a descriptor for each request.
+		p.MaxConnsPerHost = c.hosts.limit()
 		p.DisableCompression, p.MaxResponseHeaderBytes = true, maxResponseBytes
 		p.IdleConnTimeout, p.MaxIdleConns = idleTime, maxIdle
 		c.pools[ca] = p
@@ -237,7 +241,7 @@ func failure(u *url.URL, err error) *push.Failure {
 		f.Reason = push.Refused
 	case errors.As(err, &unresolved):
 		f.Reason = push.Unresolved
-	case errors.Is(err, context.DeadlineExceeded):
+	case httpclient.IsTimeout(err):
 		f.Reason = push.TimedOut
 	case errors.As(err, &verify):
 		f.Reason = push.Certificate

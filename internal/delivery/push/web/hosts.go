@@ -123,11 +123,11 @@ func (c *Client) Waiting() int {
 
 // maxIdlePerHost returns how many idle connections are kept for one host. It equals the concurrency limit, because reconnecting for
 // each request costs more than a briefly idle connection.
-func (h *hosts) maxIdlePerHost() int {
+func (h *hosts) maxIdlePerHost() int { return cmp.Or(h.limit(), DefaultPerHost) }
+
+// limit returns maxPerHost.
+func (h *hosts) limit() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.maxPerHost == 0 {
-		return DefaultPerHost
-	}
 	return h.maxPerHost
 }
