@@ -103,7 +103,23 @@ type Schedule struct {
 	RetriesFirst bool
 	// Prefer holds the priority whose turn it is among all shards of the queue, or is empty. It is served while it has messages.
 	Prefer PrioritySet
+	// Fairness is set by the leader instead of a router, for a shard that has groups and is not FIFO.
+	Fairness Fairness `json:",omitempty"`
 }
+
+// Fairness selects the rules of fair share. With the zero value, all messages in flight count, and the messages without
+// a group id are one group. The numbers are stored and must not change.
+type Fairness uint8
+
+const (
+	// QueueFairness does not count the messages in the pause of a Backoff. The messages without a group id get at least
+	// a quarter of their priority's deliveries.
+	QueueFairness Fairness = 1 + iota
+	// SubscriptionFairness counts waiting retries, because failed attempts slow down the deliveries to all groups. For
+	// the same reason, the messages without a group id get their quarter only while they are at most half of the
+	// messages in flight.
+	SubscriptionFairness
+)
 
 var priorityNames = [Priorities]string{"normal", "low", "high", "urgent"}
 

@@ -136,6 +136,7 @@ func TaggedFields(t *Tags, call Call) {
 		TagUint(t, 11, TagOnly, &c.Schedule.Prefer)
 		t.Flag(12, TagOnly, &c.OrderedDeadLetters)
 		t.Flag(13, TagOnly, &c.ReturnedFirst)
+		TagUint(t, 14, FeatureFairness, &c.Schedule.Fairness)
 	case *Delete:
 		t.Flag(1, TagOrVariant, &c.Joined)
 		if TagList(t, 2, TagOrVariant, &c.Receipts) {

@@ -143,6 +143,7 @@ func (o *oracle) checkApplied(p *replica, index, term uint64, data []byte) {
 	if old, ok := t.log[index]; !ok {
 		t.log[index] = applied{term, h, p.node.id}
 		o.checkLevel(t, p, index, data)
+		o.checkFairness(p, data)
 	} else if old.term != term || old.hash != h {
 		o.w.violation("commit lost", "set %d: index %d was applied by node %d in term %d and, differently, by node %d in term %d",
 			p.set, index, old.node, old.term, p.node.id, term)

@@ -60,6 +60,37 @@ func benchmarkLife(b *testing.B, inFlight int) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*livesPerBatch), "ns/message")
 }
 
+// BenchmarkLifeInGroups is BenchmarkLifeEmptyQueue with backlogs of 100 groups and of messages without a group id.
+func BenchmarkLifeInGroups(b *testing.B) {
+	b.Run("default", func(b *testing.B) { benchmarkLifeInGroups(b, fair) })
+	b.Run("retry delay", func(b *testing.B) { benchmarkLifeInGroups(b, withBackoff) })
+}
+
+func benchmarkLifeInGroups(b *testing.B, change func(*api.ShardAttributes)) {
+	r := newGroupRig(b, change)
+	var ops []command.Op
+	for _, group := range append(numbered("g", 100), "") {
+		keys := api.PackedAttributes{}.WithKeys(api.MessageKeys{GroupID: group})
+		r.send(group, numbered("m", 100)...)
+		send := &api.Send{Bodies: bodies(1), Attributes: []api.PackedAttributes{keys}}
+		ops = append(ops, command.Op{Shard: groupShard, Call: send})
+	}
+	messages := len(ops)
+	receive := &api.Receive{Max: messages, Schedule: api.Schedule{RetriesFirst: true, Fairness: api.QueueFairness}}
+	remove := new(api.Delete)
+	ops = append(ops, command.Op{Shard: groupShard, Call: remove}, command.Op{Shard: groupShard, Call: receive})
+	b.ReportAllocs()
+	for b.Loop() {
+		r.now++
+		r.apply(r.now, ops...)
+		remove.Handles = remove.Handles[:0]
+		for _, d := range r.out.Results[len(ops)-1].Deliveries {
+			remove.Handles = append(remove.Handles, d.Handle)
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*messages), "ns/message")
+}
+
 const livesPerBatch = 100
 
 // lives builds a batch of sends, receives of ten messages, and deletes of the deliveries from counter on. Apply does not read

@@ -66,6 +66,16 @@ func TestBytesOfWaitingDeadLetters(t *testing.T) {
 	golden.Bytes(t, "image of a queue with a waiting dead letter", featureWaitingDeadLetters, r.b.Encode())
 }
 
+func TestBytesOfExcusedRetries(t *testing.T) {
+	r := newGroupRigAt(t, api.FeatureFairnessInSet, withLongBackoff)
+	r.send("g", "waits", "locked")
+	r.receive(fairReceive(api.QueueFairness, 1))
+	r.relock("waits", 0)
+	r.receive(fairReceive(api.QueueFairness, 1))
+	snapshot := r.b.shards[groupShard].AppendSnapshot(nil)
+	golden.Bytes(t, "shard with an excused retry", api.FeatureFairnessInSet, snapshot)
+}
+
 // randomStep sends a message with keys, or receives messages and deletes or releases some of them.
 func (r *groupRig) randomStep(random *rand.Rand, fifo bool) {
 	r.now += random.Int64N(500)

@@ -17,7 +17,7 @@ import (
 )
 
 // The model of this file has a record for each message of one shard, and no lanes of its own, ready lists or counters. It does not
-// predict which group a receive serves: the tests in groups_test.go check that. It checks that each delivery is allowed, that a
+// predict which group a receive serves: fairness_model_test.go does. It checks that each delivery is allowed, that a
 // receive leaves no deliverable message behind, and that all queries agree with the records. A second broker applies the same
 // batches and is restored from its snapshot again and again.
 
@@ -109,7 +109,13 @@ func drawKeys(t *rapid.T) api.MessageKeys {
 	}
 }
 
-// addKeys gives keys to the messages of a call, and an attempt id to a receive by the rules of SQS.
+func drawFairness(t *rapid.T) api.Fairness {
+	all := []api.Fairness{api.QueueFairness, api.QueueFairness, api.SubscriptionFairness, 0}
+	return rapid.SampledFrom(all).Draw(t, "fairness")
+}
+
+// addKeys gives keys to the messages of a call. A receive gets rules of fair share and, by the rules of SQS, an
+// attempt id.
 func addKeys(t *rapid.T, call api.Call) {
 	var headers *[]api.PackedAttributes
 	switch c := call.(type) {
@@ -122,6 +128,7 @@ func addKeys(t *rapid.T, call api.Call) {
 	case *api.Spread:
 		headers = &c.Attributes
 	case *api.Receive:
+		c.Schedule.Fairness = drawFairness(t)
 		if c.AllowNoLock {
 			c.Attempt = api.NewDedupHash(rapid.SampledFrom([]string{"", "a", "b"}).Draw(t, "attempt"))
 		}
@@ -338,6 +345,7 @@ func (m *groupModel) anyDeliverable() bool {
 func (m *groupModel) receive() {
 	call := &api.Receive{Max: rapid.IntRange(1, 5).Draw(m.T, "max"), ReceiveOptions: drawReceiveOptions(m.T)}
 	call.Schedule = api.Schedule{RetriesFirst: rapid.Bool().Draw(m.T, "retries"), Prefer: api.PrioritySet(rapid.IntRange(0, 4).Draw(m.T, "prefer"))}
+	call.Schedule.Fairness = drawFairness(m.T)
 	call.ReturnedFirst = rapid.IntRange(0, 3).Draw(m.T, "returned first") == 3
 	deliveries := slices.Clone(m.apply(call).Deliveries)
 	var own []*groupMessage

@@ -300,6 +300,17 @@ func (b *Broker) BlockedGroups(id api.ShardID, now int64) int64 {
 	return 0
 }
 
+// Fairness returns the rules of fair share for a shard, or 0 if it has no groups, is FIFO or does not exist.
+func (b *Broker) Fairness(id api.ShardID) api.Fairness {
+	switch s := b.shards[id]; {
+	case s == nil || !s.HasGroups() || s.FIFO():
+		return 0
+	case s.sub != nil:
+		return api.SubscriptionFairness
+	}
+	return api.QueueFairness
+}
+
 // GroupPolicy returns how a shard delivers groups, or the zero value if the shard does not exist.
 func (b *Broker) GroupPolicy(id api.ShardID) api.GroupPolicy {
 	if s := b.shards[id]; s != nil {

@@ -54,6 +54,15 @@ func TestBytesOfTagsForGroups(t *testing.T) {
 	golden.Bytes(t, "batch with the tagged fields for groups", version+api.Level4, batch)
 }
 
+func TestBytesOfFairness(t *testing.T) {
+	var ops []Op
+	for _, fairness := range []api.Fairness{api.QueueFairness, api.SubscriptionFairness} {
+		ops = append(ops, Op{Shard: 1, Call: &api.Receive{Max: 2, Schedule: api.Schedule{Fairness: fairness}}})
+	}
+	batch := encodeAt(api.FeatureFairnessInSet, ops...)
+	golden.Bytes(t, "batch with the rules of fair share", version+api.FeatureFairnessInSet, batch)
+}
+
 func TestBytesOfKeptDeadLetters(t *testing.T) {
 	calls := []api.Call{
 		&api.Clear{KeepLeaving: true}, &api.Clear{},

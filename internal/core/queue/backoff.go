@@ -32,6 +32,9 @@ func (s *Shard) MarkRetry(h api.Handle, wait int64) {
 
 // moveLockEnd changes the end of a flight's lock, and returns the flight.
 func (s *Shard) moveLockEnd(counter uint64, lockEnd int64) *flight {
+	if s.flights.get(counter).isExcused() { // a consumer has locked it again, with its receipt
+		s.setExcused(counter, false)
+	}
 	s.flights.move(counter, until(lockEnd, s.flights.get(counter).pauseTime()))
 	return s.flights.get(counter)
 }

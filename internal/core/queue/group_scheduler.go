@@ -10,14 +10,16 @@ import (
 // schedule is the state with which a shard chooses the group that a receive serves next.
 //
 // A turn is a sequence number that a group gets when it becomes ready, and again each time it is served. A group's rank is its turn
-// plus turnsPerLock for each message that it has in flight. Each priority has a list of its ready groups, ordered by rank. So the
+// plus turnsPerLock for each message of its group.load. Each priority has a list of its ready groups, ordered by rank. So the
 // group with the fewest messages in flight usually gets the next free consumer. Unlike a strict order by messages in flight, the
 // rank lets no group wait for ever behind a long lock.
 //
 // A group that has lost its place because its message failed would wait for all other groups again. Such groups are also in a list of
 // retries, from which a receive with api.Receive.RetriesFirst takes half of a priority's deliveries.
 //
-// The messages in the main and the delayed lanes compete as one more group of the normal priority.
+// The messages in the main and the delayed lanes compete as one more group of the normal priority. At the other
+// priorities, the messages without a group id have the lane of a group. With api.Schedule.Fairness, both also get a
+// quarter of their priority's deliveries regardless of their rank; see chooseUngrouped.
 type schedule struct {
 	turn          uint64 // the newest turn that was given out
 	ungroupedTurn uint64 // the turn of the messages outside groups
@@ -35,6 +37,8 @@ type groupIndex struct {
 	ready, retries readyLists
 	replayed       readyLists // the part of ready that has replayed messages
 	earlier        readyLists // the part of ready that has earlier messages; see replayLink.earlierEnd
+
+	ungrouped [api.Priorities]int64 // the lane in ready that has the messages without a group id; 0: none
 }
 
 // readyLists holds, for each priority, groups in the order of their ranks.
@@ -92,6 +96,13 @@ func (x *groupIndex) moveReady(g *group, from, to uint64) {
 	if g.key.Replayed() {
 		x.replayed.move(g, from, to)
 	}
+	if g.ungrouped() {
+		p := g.key.Priority()
+		x.ungrouped[p] = 0
+		if to != 0 {
+			x.ungrouped[p] = g.id
+		}
+	}
 }
 
 // move changes the rank of a group in its list. The rank 0 means that the group is not in the list.
@@ -129,7 +140,7 @@ func (s *Shard) updateRank(g *group) {
 		g.turn = s.groups.schedule.nextTurn()
 		fallthrough
 	default:
-		rank = g.turn + turnsPerLock*uint64(g.inFlight)
+		rank = g.turn + turnsPerLock*uint64(g.load())
 	}
 	retry := uint64(0)
 	if s.waitsForRetry(g) {
@@ -147,6 +158,9 @@ func (s *Shard) updateRank(g *group) {
 func (s *Shard) waitsForRetry(g *group) bool {
 	return g.inFlight == 0 && (s.FIFO() || g.pending() == 0) && s.firstReturned(g).n > 0
 }
+
+// HasGroups reports whether the shard has the lane of a group.
+func (s *Shard) HasGroups() bool { return s.groups != nil }
 
 // ReadyPriorities returns the priorities of which a receive can get a message.
 func (s *Shard) ReadyPriorities() (ready api.PrioritySet) {
@@ -298,6 +312,11 @@ func (s *Shard) chooseReturned(rules receiveRules) (g *group, found bool) {
 // chooseGroupOf is chooseGroup for one priority.
 func (s *Shard) chooseGroupOf(p api.Priority, options api.Schedule) (g *group, found bool) {
 	index := s.groupIndex()
+	if options.Fairness != 0 && s.counter*sqrt2>>62 == 0 {
+		if g, found := s.chooseUngrouped(p, options.Fairness); found {
+			return g, true
+		}
+	}
 	// A hash of the delivery counter decides, because its parity would be the same in all slots of some priorities.
 	if options.RetriesFirst && s.counter*phi>>63 == 0 {
 		if next, found := index.retries.first(p); found {
@@ -306,7 +325,7 @@ func (s *Shard) chooseGroupOf(p api.Priority, options api.Schedule) (g *group, f
 	}
 	next, found := index.ready.first(p)
 	if p == api.PriorityNormal && s.readyUngrouped() > 0 {
-		rank := s.groups.schedule.ungroupedTurn + turnsPerLock*uint64(s.flights.len()-s.groups.inFlight)
+		rank := s.groups.schedule.ungroupedTurn + turnsPerLock*uint64(s.ungroupedLoad())
 		if !found || rank <= next.rank {
 			return nil, true
 		}
@@ -315,6 +334,25 @@ func (s *Shard) chooseGroupOf(p api.Priority, options api.Schedule) (g *group, f
 		return nil, false
 	}
 	return s.openGroup(next.lane), true
+}
+
+// sqrt2 is the fraction of √2 in 64 bits. The top two bits of its multiples are 0 for a quarter of all counters, and at
+// least once in five. They are independent of the other choices that a counter makes, by its low bits or with phi.
+const sqrt2 = 0x6A09E667F3BCC909
+
+// chooseUngrouped is chooseGroupOf for a delivery that is reserved for the messages without a group id.
+func (s *Shard) chooseUngrouped(p api.Priority, fairness api.Fairness) (g *group, found bool) {
+	inFlight := s.flights.len() - s.groups.inFlight + s.groups.ungroupedInFlight
+	if fairness == api.SubscriptionFairness && 2*inFlight > s.flights.len() {
+		return nil, false
+	}
+	if p == api.PriorityNormal { // the only priority of a FIFO queue, whose messages are all in groups
+		return nil, s.readyUngrouped() > 0
+	}
+	if lane := s.groupIndex().ungrouped[p]; lane != 0 {
+		return s.openGroup(lane), true
+	}
+	return nil, false
 }
 
 // deliverInOrder delivers the first message of a ready FIFO group or, with BatchGroups, up to n messages.

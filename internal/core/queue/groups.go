@@ -22,7 +22,9 @@ type groups struct {
 	holes  holeSizes   // likewise
 	links  linkCounts  // likewise
 
-	sharedInFlight int // the part of inFlight in shared lanes
+	sharedInFlight    int // the part of inFlight in shared lanes
+	ungroupedInFlight int // the part of inFlight in the lanes for which group.ungrouped is true
+	excused           int // the part of inFlight that does not count for fair share; see waiting_retries.go
 
 	inFlight   int   // locked messages of all groups
 	sharedBits uint8 // there may be 2^sharedBits shared lanes for each priority; it changes only while there is none
@@ -52,9 +54,13 @@ type group struct {
 	retry   uint64      // its place in the list of retries; 0: it is not in the list
 	timer   int64       // its entry in groups.timers; 0: it has none
 	failing int32       // the part of inFlight that has had a failed attempt
+	excused int32       // its part of groups.excused
 	marked  bool
 	spared  bool // Shard.beginsExhausted was true at the last settling, or a receive without a lock has just returned its messages
 }
+
+// ungrouped reports whether the lane has only the messages of one priority that have no group id.
+func (g *group) ungrouped() bool { return g.key == api.GroupKey(g.key.Priority()) }
 
 // flightRef names a message in the in-flight table.
 type flightRef struct {
@@ -406,6 +412,8 @@ func (gs *groups) copy() *groups {
 	c.orderedDeadLetters = gs.orderedDeadLetters
 	c.links = gs.links
 	c.sharedInFlight = gs.sharedInFlight
+	c.ungroupedInFlight = gs.ungroupedInFlight
+	c.excused = gs.excused
 	sorted.AsMap(&gs.open).Scan(func(lane int64, g *group) bool {
 		own := *g
 		own.locks = slices.Clone(g.locks)

@@ -5,13 +5,14 @@ import (
 	"github.com/opencmq/cmq/internal/core/event"
 )
 
-// The bits of flight.pause for Pin and Uncounted of api.ChangeVisibility, and for RewindInFlight. No pause is long enough
-// to need them, and a field of their own would add 8 bytes to every flight.
+// The bits of flight.pause for Pin and Uncounted of api.ChangeVisibility, for RewindInFlight and for
+// waiting_retries.go. No pause is long enough to need them, and a field of their own would add 8 bytes to every flight.
 const (
 	pinned    = 1 << 31
 	uncounted = 1 << 30
 	replayed  = 1 << 29
-	maxPause  = replayed - 1
+	excused   = 1 << 28
+	maxPause  = excused - 1
 )
 
 // Pin pins the lock of a delivery, if it still holds.

@@ -15,7 +15,7 @@ type flight struct {
 	deadline int64 // Unix milliseconds; the lock and then the pause last until this time
 	first    int64 // time of the first delivery
 	count    uint32
-	pause    uint32 // milliseconds, and three flags; see backoff.go and handler.go
+	pause    uint32 // milliseconds, and four flags; see backoff.go and handler.go
 }
 
 // run returns the flight's message with its delivery history.
@@ -40,6 +40,10 @@ type flights struct {
 	copies    uint32 // how often the table was copied; pages created before the latest copy are shared
 	n         int
 	deadlines lockDeadlines
+
+	// See waiting_retries.go.
+	excused int            // number of flights that have the flag
+	pauses  *lockDeadlines // the flights that may get it, by the end of their locks; nil until a receive needs it
 
 	// redelivered has the counter of each flight that is not the first delivery of its message. Only those can be the
 	// target of an earlier delivery's receipt, so a queue whose consumers are on time pays nothing for this index.
@@ -102,6 +106,9 @@ func (t *flights) add(f flight) {
 	p.put(f)
 	t.n++
 	t.deadlines.add(f.deadline, f.counter)
+	if f.pause != 0 {
+		t.countPause(&f, 1)
+	}
 	if f.count > 1 {
 		if t.redelivered == nil {
 			t.redelivered = make(map[command.LaneSeq]uint64)
@@ -131,7 +138,9 @@ func (t *flights) move(counter uint64, deadline int64) bool {
 	t.deadlines.add(deadline, counter)
 	p := t.writablePage(t.at(hash(counter)))
 	i, _ := p.find(counter)
+	t.countPause(&p.slots[i], -1)
 	p.slots[i].deadline = deadline
+	t.countPause(&p.slots[i], 1)
 	return true
 }
 
@@ -154,6 +163,9 @@ func (t *flights) release(counter uint64) flight {
 	p.free(i)
 	t.n--
 	t.shrink(at)
+	if f.pause != 0 {
+		t.countPause(&f, -1)
+	}
 	if f.count > 1 {
 		delete(t.redelivered, command.LaneSeq{Lane: f.lane, Seq: f.seq})
 	}

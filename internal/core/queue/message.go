@@ -103,6 +103,9 @@ func (s *Shard) Receive(level api.SetLevel, now int64, call *api.Receive, out []
 			s.deadLetterExhausted(call.Max)
 			s.Settle()
 		}
+		if call.Schedule.Fairness == api.QueueFairness && s.groups != nil && !s.FIFO() {
+			s.excuseWaitingRetries(call.Max + maxExtraExcused)
+		}
 		// The options do not depend on the level in force, so a copy or mirror applies them as its owner did.
 		fair := level >= featureFairRedelivery || call.ReceiveOptions != api.ReceiveOptions{}
 		out, err = s.receive(receiveRules{call.ReceiveOptions, call.Schedule, fair, call.ReturnedFirst}, now, call.Max, lock, out)

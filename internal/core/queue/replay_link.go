@@ -84,13 +84,19 @@ func (g *group) addCopyBytes(bytes uint64) {
 	l.largest = max(l.largest, bytes)
 }
 
-// countFlight adds a flight to the counts that a replay needs if sign is 1, and subtracts it if sign is -1.
+// countFlight adds a flight to the counts for replays and fair share if sign is 1, and subtracts it if sign is -1.
 func (s *Shard) countFlight(g *group, f *flight, sign int) {
 	if f.count > 1 || f.pauseTime() == pushRetry {
 		g.failing += int32(sign)
 	}
 	if g.key.Shared() {
 		s.groups.sharedInFlight += sign
+	}
+	if g.ungrouped() {
+		s.groups.ungroupedInFlight += sign
+	}
+	if f.isExcused() {
+		s.countExcused(g, sign)
 	}
 }
 

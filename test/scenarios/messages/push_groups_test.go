@@ -386,3 +386,41 @@ func TestTopicForwardsGroupsToAFIFOQueue(t *testing.T) {
 		}
 	})
 }
+
+// Each tenant has a backlog, and the endpoint refuses one of them at once. Its waiting retries must hold it back.
+func TestFailingTenantGetsFewAttemptsWhileOthersHaveABacklog(t *testing.T) {
+	for name, failing := range map[string]string{"group": "failing", "no group": ""} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) {
+				const each = 400
+				s := newGroupScene(t, 1)
+				s.endpoint.serviceTime = time.Millisecond
+				paused := func(s *api.SubscriptionSettings) { s.Paused = new(true) }
+				subscription := fixture.ToHTTP(s.endpoint.url, paused)
+				subscription.Format = new(api.FormatJSON)
+				_, err := s.calls().Subscribe(s.ctx, "1", "news", "s", subscription)
+				require.NoError(t, err)
+				healthy := groupIDs(3)
+				for i := range each { // all with the normal priority
+					s.publish(i*api.Priorities, i*api.Priorities+1, append(healthy, failing)...)
+				}
+				var failures, accepted, failuresAtHalf int
+				s.endpoint.failIf(func(group string, _, _ int) bool {
+					if group == failing {
+						failures++
+						return true
+					}
+					accepted++
+					if accepted == len(healthy)*each/2 {
+						failuresAtHalf = failures
+					}
+					return false
+				})
+				resume := api.SubscriptionSettings{Paused: new(false)}
+				require.NoError(t, s.calls().SetSubscriptionAttributes(s.ctx, "1", "news", "s", resume))
+				s.endpoint.await(s.ctx, each, healthy...)
+				require.Less(t, failuresAtHalf, each/8, "with an equal share it would have had %d attempts", each/2)
+			})
+		})
+	}
+}

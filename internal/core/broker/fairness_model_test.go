@@ -1,0 +1,97 @@
+package broker
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// fairnessModel predicts which tenant each delivery of a queue serves. All tenants have a backlog, and the one named ""
+// has no group id. The model counts the locks that consumers hold, and knows nothing of pauses.
+type fairnessModel struct {
+	*groupRig
+	t       *rapid.T
+	turn    int
+	turns   map[string]int // of each tenant
+	locks   []*tenantLock
+	inGroup int // deliveries since the last one without a group id
+}
+
+type tenantLock struct {
+	tenant string
+	handle api.Handle
+	end    int64
+}
+
+func TestFairnessAgainstModel(t *testing.T) {
+	checkHistories(t, 60, func(rt *rapid.T) {
+		m := &fairnessModel{groupRig: newGroupRig(t, withBackoff), t: rt, turns: map[string]int{}}
+		priority := rapid.SampledFrom([]api.Priority{api.PriorityNormal, api.PriorityHigh}).Draw(rt, "priority")
+		for _, tenant := range []string{"", "a", "b", "c"} {
+			m.backlog(api.MessageKeys{GroupID: tenant, Priority: priority}, tenant, 600)
+			if tenant != "" || priority != api.PriorityNormal { // the main lane begins with the turn 0
+				m.turn++
+			}
+			m.turns[tenant] = m.turn
+		}
+		steps := []func(){m.receive, m.receive, m.finish, m.finish, m.restore}
+		for range rapid.IntRange(20, 120).Draw(rt, "steps") {
+			m.now += rapid.SampledFrom([]int64{0, 0, 1, 499, 500, 1000}).Draw(rt, "later")
+			m.locks = slices.DeleteFunc(m.locks, func(l *tenantLock) bool { return l.end <= m.now })
+			steps[rapid.IntRange(0, len(steps)-1).Draw(rt, "step")]()
+		}
+	})
+}
+
+func (m *fairnessModel) rank(tenant string) int {
+	rank := m.turns[tenant]
+	for _, l := range m.locks {
+		if l.tenant == tenant {
+			rank += 16
+		}
+	}
+	return rank
+}
+
+func (m *fairnessModel) receive() {
+	call := fairReceive(api.QueueFairness, rapid.IntRange(1, 4).Draw(m.t, "max"))
+	call.Lock = time.Second
+	tenants := m.groupRig.receive(call)
+	require.Len(m.t, tenants, call.Max)
+	for i, tenant := range tenants {
+		m.inGroup++
+		if tenant == "" {
+			m.inGroup = 0
+		} else {
+			for other := range m.turns {
+				require.LessOrEqual(m.t, m.rank(tenant), m.rank(other), "%q was served before %q", tenant, other)
+			}
+		}
+		require.LessOrEqual(m.t, m.inGroup, 4)
+		m.turn++
+		m.turns[tenant] = m.turn
+		m.locks = append(m.locks, &tenantLock{tenant, m.out.Results[0].Deliveries[i].Handle, m.now + 1000})
+	}
+}
+
+// finish deletes or releases a message, or changes its lock.
+func (m *fairnessModel) finish() {
+	if len(m.locks) == 0 {
+		return
+	}
+	l := m.locks[rapid.IntRange(0, len(m.locks)-1).Draw(m.t, "lock")]
+	handles := []api.Handle{l.handle}
+	lock := rapid.SampledFrom([]int64{0, 500, 1000, 3000}).Draw(m.t, "new lock")
+	var call api.Call = &api.ChangeVisibility{Handles: handles, Lock: time.Duration(lock) * time.Millisecond}
+	l.end = m.now + lock
+	if how := rapid.IntRange(0, 3).Draw(m.t, "how"); how < 2 {
+		call = []api.Call{&api.Delete{Handles: handles}, &api.Release{Handles: handles}}[how]
+		l.end = m.now
+	}
+	require.Nil(m.t, m.do(call).Errors[0])
+}

@@ -1,0 +1,114 @@
+package queue
+
+import (
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// A message in the pause of a backoff is in flight, but occupies no consumer. So a queue's fair share ignores it.
+//
+// No operation marks the start of a pause, and a rank that depended on the time of its calculation would differ between
+// replicas. So a receive with api.QueueFairness gives the flag excused to flights whose lock has ended, in the order of
+// (end of the lock, counter). The ranks depend only on these flags, which are in the snapshot.
+//
+// At most half of MaxInFlight is excused. Further retries count, and hold their group back. Otherwise one group whose
+// messages all fail could reach MaxInFlight, which stops the whole queue.
+
+// maxExtraExcused is how many more flights a receive may excuse than it may deliver. It bounds the work of one receive
+// if many locks end together, and lets the receives catch up.
+const maxExtraExcused = 256
+
+// excuseWaitingRetries sets the flag excused on up to n flights. s.groups must not be nil.
+func (s *Shard) excuseWaitingRetries(n int) {
+	t := s.flights
+	if t.len() == 0 {
+		return
+	}
+	before := t.excused
+	limit := min(before+n, s.attributes.Value().MaxInFlight/2)
+	for t.excused < limit {
+		counter, found := t.nextInPause(s.now)
+		if !found {
+			break
+		}
+		s.setExcused(counter, true)
+	}
+	if t.excused > before {
+		s.Settle()
+	}
+}
+
+// setExcused changes the flag excused of a flight, which must have the other value.
+func (s *Shard) setExcused(counter uint64, on bool) {
+	p := s.flights.writablePage(s.flights.at(hash(counter)))
+	i, _ := p.find(counter)
+	f := &p.slots[i]
+	s.flights.countPause(f, -1)
+	f.pause ^= excused
+	s.flights.countPause(f, 1)
+	switch {
+	case !api.IsGroupLane(f.lane):
+	case on:
+		s.countExcused(s.openGroup(f.lane), 1)
+	default:
+		s.countExcused(s.openGroup(f.lane), -1)
+	}
+}
+
+// countExcused adds n to the excused flights of an open group.
+func (s *Shard) countExcused(g *group, n int) {
+	g.excused += int32(n)
+	s.groups.excused += n
+}
+
+// ungroupedLoad is group.load for the main lane and the delayed lanes. s.groups must not be nil.
+func (s *Shard) ungroupedLoad() int {
+	if s.flights == nil {
+		return 0
+	}
+	return s.flights.n - s.flights.excused - s.groups.load()
+}
+
+// load counts the messages in flight that count for the group's fair share.
+func (g *group) load() int { return g.inFlight - int(g.excused) }
+
+// load is the sum of group.load.
+func (gs *groups) load() int { return gs.inFlight - gs.excused }
+
+func (f *flight) isExcused() bool { return f.pause&excused != 0 }
+
+// mayBeExcused reports whether the flight has the pause of a backoff, and is not excused yet.
+func (f *flight) mayBeExcused() bool { return f.pauseTime() > pushRetry && !f.isExcused() }
+
+// countPause adds a flight to flights.excused or flights.pauses if sign is 1, and removes it if sign is -1.
+func (t *flights) countPause(f *flight, sign int) {
+	switch {
+	case f.isExcused():
+		t.excused += sign
+	case t.pauses == nil || !f.mayBeExcused():
+	case sign > 0:
+		t.pauses.add(f.lockEnd(), f.counter)
+	default:
+		t.pauses.remove(f.lockEnd())
+	}
+}
+
+// nextInPause returns the first flight of t.pauses whose lock has ended by now. The caller must excuse it.
+func (t *flights) nextInPause(now int64) (counter uint64, found bool) {
+	if t.pauses == nil {
+		t.pauses = new(lockDeadlines)
+		t.each(func(f *flight) {
+			if f.mayBeExcused() {
+				t.pauses.add(f.lockEnd(), f.counter)
+			}
+		})
+	}
+	for {
+		counter, lockEnd, ok := t.pauses.next(now)
+		if !ok {
+			return 0, false
+		}
+		if f := t.get(counter); f != nil && f.mayBeExcused() && f.lockEnd() == lockEnd {
+			return counter, true
+		}
+	}
+}
