@@ -158,7 +158,7 @@ func TestNewMessagesOutlastTheWindow(t *testing.T) {
 	})
 }
 
-func TestHeldMessagesKeepTheirDeadLetterRule(t *testing.T) {
+func TestHeldMessagesDoNotAgeBehindAPausedReplay(t *testing.T) {
 	forEachSubscriber(t, func(t *testing.T, kind subscriber) {
 		w := start(t, 1, time.Hour)
 		w.setTopic(api.TopicSettings{MsgRetentionSeconds: seconds(time.Minute)})
@@ -175,7 +175,8 @@ func TestHeldMessagesKeepTheirDeadLetterRule(t *testing.T) {
 		w.setSubscription("shop", api.SubscriptionSettings{Paused: new(false)})
 		_, err := w.router().CancelReplay(w.Context(), "", owner, topic, "shop")
 		require.NoError(t, err)
-		require.Eventually(t, func() bool { return slices.Contains(bodiesOf(dead.all()), fresh[2]) }, time.Minute, time.Second)
+		require.Eventually(t, func() bool { return slices.Contains(bodiesOf(shop.all()), fresh[2]) }, time.Minute, time.Second)
+		require.Empty(t, dead.all())
 	})
 }
 
@@ -194,7 +195,7 @@ func TestSlowEndpointGetsAHistoryThatOutlastsTheRetention(t *testing.T) {
 	})
 }
 
-func TestCopiesThatExpireCountAsMissed(t *testing.T) {
+func TestCopiesDoNotExpireDuringAPause(t *testing.T) {
 	forEachSubscriber(t, func(t *testing.T, kind subscriber) {
 		w := start(t, 1, time.Hour)
 		w.setTopic(api.TopicSettings{MsgRetentionSeconds: seconds(time.Minute)})
@@ -206,9 +207,26 @@ func TestCopiesThatExpireCountAsMissed(t *testing.T) {
 		w.subscribe("shop", shop.settings)
 		<-time.After(90 * time.Second)
 		w.setSubscription("shop", api.SubscriptionSettings{Paused: new(false)})
-		missed := w.awaitFinished("shop").Missed
-		require.EqualValues(t, 16, missed)
-		shop.await(100 - 16)
+		require.Zero(t, w.awaitFinished("shop").Missed)
+		shop.await(100)
+	})
+}
+
+func TestCopiesExpireButNewMessagesBehindThemDoNot(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		w := start(t, 1, time.Hour)
+		w.setTopic(api.TopicSettings{MsgRetentionSeconds: seconds(time.Minute)})
+		from := mark()
+		w.publish(100)
+		shop := w.endpoint(nil)
+		shop.settings.Agent = new("absent")
+		shop.settings.ReplayFrom = new(from.UnixMilli())
+		w.subscribe("shop", shop.settings)
+		fresh := w.publish(3)
+		<-time.After(90 * time.Second)
+		w.setSubscription("shop", api.SubscriptionSettings{Agent: new("")})
+		require.EqualValues(t, 16, w.awaitFinished("shop").Missed)
+		require.Subset(t, bodiesOf(shop.await(100-16+3)), fresh)
 	})
 }
 
