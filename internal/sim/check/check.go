@@ -450,13 +450,13 @@ func (q *queue) rewoundSince(t time.Duration, enqueued int64) bool {
 	return q.rewoundFrom(t, enqueued) < Never
 }
 
-// restorableFrom returns the time from which a rewind undoes the acknowledged delete of d. A rewind
+// restorableFrom returns the time from which a rewind undoes del, an acknowledged delete of d. A rewind
 // of a FIFO queue also covers the messages in flight.
-func (c *checker) restorableFrom(d *delivery) time.Duration {
+func (c *checker) restorableFrom(d *delivery, del *Op) time.Duration {
 	if c.queue(d.op.Queue).groups.fifo {
 		return d.op.Call
 	}
-	return d.deleted.Call
+	return del.Call
 }
 
 // rewoundFrom returns the earliest call time of the Rewinds that rewoundSince looks for, or Never.

@@ -86,7 +86,7 @@ func (c *checker) checkSingleQueue(m *message) {
 			if d.op.Queue != source.name {
 				continue
 			}
-			deleted := d.deleted != nil && !source.rewoundSince(c.restorableFrom(d), d.Enqueued)
+			deleted := d.deleted != nil && !source.rewoundSince(c.restorableFrom(d, d.deleted), d.Enqueued)
 			if d.op.Call > dead.op.Return || deleted {
 				c.violation("I9", "message %d came out of %s (receive %d, deleted %t) and of %s (receive %d)",
 					m.id, source.name, d.op.ID, d.deleted != nil, dead.op.Queue, dead.op.ID)

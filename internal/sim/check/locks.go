@@ -26,7 +26,7 @@ func (c *checker) checkLocks(m *message) {
 			c.checkPause(d, next, q)
 		}
 		if d.deleted != nil {
-			c.checkDeleteIsFinal(d, next, q)
+			c.checkDeleteIsFinal(d, next)
 		}
 	}
 }
@@ -74,18 +74,23 @@ func (d *delivery) heldUntil() time.Duration {
 // checkDeleteIsFinal checks a delivery that follows an acknowledged delete, which only a rewind can justify. If the later delivery
 // returned before the delete was called, the handle was stale and should have been rejected (I6). Otherwise the delete was not final
 // (I7).
-func (c *checker) checkDeleteIsFinal(d, next *delivery, q *queue) {
+func (c *checker) checkDeleteIsFinal(d, next *delivery) {
 	if next.op.Return < d.deleted.Call {
 		c.violation("I6", "%s: delete %d with handle %d of receive %d was accepted, although message %d had been delivered again by receive %d",
 			d.op.Queue, d.deleted.ID, d.Handle, d.op.ID, d.ID, next.op.ID)
 		return
 	}
-	restored := q.rewoundFrom(c.restorableFrom(d), d.Enqueued) <= next.op.Return
+	c.checkRestored(d, d.deleted, next)
+}
+
+// checkRestored checks that a rewind explains the delivery next, which follows del, an acknowledged delete of d (I7).
+func (c *checker) checkRestored(d *delivery, del *Op, next *delivery) {
+	restored := c.queue(d.op.Queue).rewoundFrom(c.restorableFrom(d, del), d.Enqueued) <= next.op.Return
 	if c.exempt(restored, "a rewind may have restored a deleted message") {
 		return
 	}
 	c.violation("I7", "%s: message %d, deleted by delete %d at %v, was delivered again by receive %d at %v",
-		d.op.Queue, d.ID, d.deleted.ID, d.deleted.Return, next.op.ID, next.op.Return)
+		d.op.Queue, d.ID, del.ID, del.Return, next.op.ID, next.op.Return)
 }
 
 // checkDequeueCounts checks that dequeue counts increase by one, with gaps only for receives whose reply was lost, and that they

@@ -59,7 +59,7 @@ func (c *checker) checkPeekedLive(seen *delivery, m *message, state api.State) {
 		}
 		switch {
 		case d.deleted != nil:
-			restored := q.rewoundFrom(c.restorableFrom(d), d.Enqueued) <= op.Return
+			restored := q.rewoundFrom(c.restorableFrom(d, d.deleted), d.Enqueued) <= op.Return
 			if d.deleted.Return < op.Call && !restored && !d.mayBeRedrivenBy(op.Return) {
 				c.violation("L1", "%s: message %d, deleted by delete %d, was shown by peek %d", q.name, m.id, d.deleted.ID, op.ID)
 			}

@@ -55,9 +55,8 @@ func (c *checker) checkLateDeletes(m *message) {
 				case locked && (!op.Late || c.queue(op.Queue).groups.fifo):
 					c.violation("I6", "%s: delete %d with the receipt of receive %d was accepted while receive %d held the lock of message %d",
 						op.Queue, op.ID, d.op.ID, next.op.ID, d.ID)
-				case next.op.Call > op.Return && !c.queue(op.Queue).rewoundSince(op.Call, d.Enqueued):
-					c.violation("I7", "%s: message %d, deleted by delete %d at %v, was delivered again by receive %d at %v",
-						op.Queue, d.ID, op.ID, op.Return, next.op.ID, next.op.Return)
+				case next.op.Call > op.Return:
+					c.checkRestored(d, op, next)
 				}
 			}
 		}

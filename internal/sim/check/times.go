@@ -75,7 +75,7 @@ func (c *checker) checkRewinds(m *message) {
 				continue
 			}
 			// An earlier rewind may have restored the message already, and it may have been consumed since.
-			back := max(q.rewoundFrom(c.restorableFrom(d), d.Enqueued), d.deleted.Return)
+			back := max(q.rewoundFrom(c.restorableFrom(d, d.deleted), d.Enqueued), d.deleted.Return)
 			if c.lost(m, residence{q: q, arrived: c.clusterTime(d.op.Call) - d.age(), seen: c.clusterTime(back)}, back) {
 				c.violation("I12", "%s: message %d, stored at cluster time %d and deleted by delete %d, did not come back after the rewind %d to %d",
 					q.name, m.id, d.Enqueued, d.deleted.ID, rw.ID, rw.To)
