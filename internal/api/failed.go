@@ -23,7 +23,7 @@ type FailedAction uint8
 const (
 	RedriveFailed    FailedAction = iota + 1 // the subscription delivers the messages again, and counts their attempts anew
 	DeleteFailed                             // a user deletes them
-	EvictFailed                              // they make room for new messages, and count as lost
+	EvictFailed                              // they count as lost; only releases up to 0.9.0 have logged this
 	DeadLetterFailed                         // they move to the dead-letter queue that the subscription has got
 
 	// DeleteWaiting deletes the messages of Spans that the subscription has yet to deliver, and no failed message.
@@ -39,7 +39,7 @@ type ChangeFailed struct {
 	Action FailedAction
 	Spans  []Span        // the positions; if there are none, the call takes the messages from From on
 	From   ShardPosition // see Spans
-	Leave  uint64        // the call stops when only this many are left, so a repeated eviction removes no more
+	Leave  uint64        // the call stops when only this many are left; only EvictFailed has set it
 }
 
 // Kind implements Call.
@@ -49,4 +49,11 @@ func (*ChangeFailed) Kind() Kind { return KindChangeFailed }
 type FailedChanged struct {
 	Messages int64     `json:"messages"`
 	Next     *Position `json:"next,omitempty"` // where to continue; nil at the end
+}
+
+// FailedBacklog describes the subscription that has the most failed messages of an account. It is zero if none has any.
+type FailedBacklog struct {
+	Topic, Subscription string // as the account names them
+	Failed              int64  // of this subscription
+	Stored              int64  // all messages of the account
 }

@@ -42,50 +42,34 @@ const (
 	shortTransferList = 1024
 )
 
-// SetFullByReports implements set.Evictor.
-func (m *Machine) SetFullByReports(full bool) {
-	m.evicts = full
-	for _, id := range sortedShards(m.views.byID) {
-		m.maybeRemoveFailed(m.views.byID[id])
-	}
-}
-
-// maybeRemoveFailed moves a shard's failed messages to its dead-letter queue, a part at a time. If they cannot go
-// there, it evicts them while a majority of the replicas report full disks.
-func (m *Machine) maybeRemoveFailed(s *shard) {
-	if s.removingFailed || m.failedAction(s) == 0 {
+// maybeDeadLetterFailed moves a shard's failed messages to its dead-letter queue, a part at a time.
+func (m *Machine) maybeDeadLetterFailed(s *shard) {
+	if s.movingFailed || !m.mayDeadLetterFailed(s) {
 		return
 	}
-	s.removingFailed = true
+	s.movingFailed = true
 	again := func(*Result, error) {
-		s.removingFailed = false
-		m.maybeRemoveFailed(s)
+		s.movingFailed = false
+		m.maybeDeadLetterFailed(s)
 	}
 	m.alarms.set(m.now+failedInterval, func(now int64) {
-		if action := m.failedAction(s); action != 0 {
-			m.Submit(now, api.Request{Shard: s.id, Call: &api.ChangeFailed{Action: action}}, again)
+		if m.mayDeadLetterFailed(s) {
+			m.Submit(now, api.Request{Shard: s.id, Call: &api.ChangeFailed{Action: api.DeadLetterFailed}}, again)
 		} else {
 			again(nil, nil)
 		}
 	})
 }
 
-// failedAction returns what must happen to a shard's failed messages now, or 0.
-func (m *Machine) failedAction(s *shard) api.FailedAction {
+// mayDeadLetterFailed reports whether a shard has failed messages that can start for its dead-letter queue now.
+func (m *Machine) mayDeadLetterFailed(s *shard) bool {
 	if m.b.Failed(s.id) == 0 || !m.leading || m.views.byID[s.id] != s || !m.b.Serves(s.id) {
-		return 0
+		return false
 	}
-	a, _, _ := m.b.Attributes(s.id)
-	switch {
-	case a.DeadLetter.Queue != 0:
-		if !m.isOutbox(s.id) && m.b.TransferCount(s.id) >= shortTransferList { // an outbox has its whole backlog on that list
-			return 0
-		}
-		return api.DeadLetterFailed
-	case m.evicts:
-		return api.EvictFailed
+	if a, _, _ := m.b.Attributes(s.id); a.DeadLetter.Queue == 0 {
+		return false
 	}
-	return 0
+	return m.isOutbox(s.id) || m.b.TransferCount(s.id) < shortTransferList // an outbox has its whole backlog on that list
 }
 
 // isOutbox reports whether a shard belongs to a subscription that delivers to a queue.

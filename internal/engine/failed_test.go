@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/raft/set"
 )
 
@@ -23,18 +24,33 @@ func rigWithFailed(t *testing.T) *rig {
 	return r
 }
 
-func TestOnlyFailedMessagesAreEvictedFromAFullDisk(t *testing.T) {
+func TestFailedMessagesStayOnAFullDiskUntilTheyAreRedrivenOrDeleted(t *testing.T) {
 	r := rigWithFailed(t)
-	r.m.SetSpace(set.SpaceSoft)
-	r.pass(time.Second)
-	require.EqualValues(t, 1, r.m.b.Holding(pushed.Shard(), r.now).Failed, "the level may be due to an absent node")
-	r.m.SetFullByReports(true)
-	r.pass(time.Second)
-	for id, reason := range map[api.SubscriptionID]string{pushed: "undeliverable", outbox: "rejected"} {
-		require.Equal(t, map[string]int64{reason: 1}, r.discardsOf(id).ByReason())
-		load := r.loadsNow()[id.Shard()]
-		require.Equal(t, []int64{0, 1, 1, 1}, []int64{load.FailedMessages, load.Messages(), load.Tally.Failed, load.RecentlyLost})
+	for _, space := range []set.Space{set.SpaceSoft, set.SpaceHard, set.SpaceReserve} {
+		r.m.SetSpace(space)
+		r.pass(time.Second)
 	}
+	for id, action := range map[api.SubscriptionID]api.FailedAction{pushed: api.RedriveFailed, outbox: api.DeleteFailed} {
+		require.EqualValues(t, 1, r.m.b.Failed(id.Shard()))
+		require.Nil(t, r.do(api.Request{Shard: id.Shard(), Call: &api.ChangeFailed{Action: action}}).Err)
+		require.Zero(t, r.m.b.Failed(id.Shard()))
+		require.Zero(t, r.discardsOf(id).Lost())
+	}
+}
+
+// A node of 0.9.0 asks for evictions during an upgrade, and its logs have them.
+func TestEvictionIsRefusedButReplayed(t *testing.T) {
+	r, evict := rigWithFailed(t), &api.ChangeFailed{Action: api.EvictFailed}
+	require.Equal(t, api.ErrParameters, r.do(api.Request{Shard: pushed.Shard(), Call: evict}).Err)
+	require.EqualValues(t, 1, r.m.b.Failed(pushed.Shard()))
+
+	old := command.NewBuilder()
+	old.Reset(command.Header{Level: r.m.b.Level(), Proposer: 2})
+	old.Add(command.Op{Shard: pushed.Shard(), Call: evict})
+	r.held = append(r.held, old.Finish(r.now))
+	r.applyHeld()
+	require.Zero(t, r.m.b.Failed(pushed.Shard()))
+	require.Equal(t, map[string]int64{"undeliverable": 1}, r.discardsOf(pushed).ByReason())
 }
 
 func TestFailedMessagesExpireWithTheRetention(t *testing.T) {

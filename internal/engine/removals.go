@@ -26,7 +26,7 @@ func (m *Machine) countRemovals() {
 			m.stats.Deleted.Add(uint64(r.N))
 			t.all.Deleted += r.N
 		case api.DiscardQueueMissing, api.DiscardRejected, api.RemovalDeadLettered:
-			if m.isOutbox(r.Shard) && !r.Evicted { // an outbox has no attempts, and gives a message up once
+			if m.isOutbox(r.Shard) { // an outbox has no attempts, and gives a message up once
 				t.tally().Failed += r.N
 			}
 		}

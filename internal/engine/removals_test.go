@@ -32,17 +32,16 @@ func (r *rig) failLastAttempt() {
 	r.do(api.Request{Shard: pushed.Shard(), Call: call, By: api.Caller("").WithPushResult(api.PushResult{Answer: "status 500"})})
 }
 
-// failAndEvict drops the next message of the subscription pushed as undeliverable.
-func (r *rig) failAndEvict() {
-	r.failLastAttempt()
-	require.Nil(r.t, r.do(api.Request{Shard: pushed.Shard(), Call: &api.ChangeFailed{Action: api.EvictFailed}}).Err)
+// publishAndLose publishes a message that the subscription pushed loses, because no replica can read it.
+func (r *rig) publishAndLose() {
+	r.damage(r.publish(api.Publication{}, "a").IDs[0], nobody)
+	r.receiveFrom(pushed, 1)
 }
 
 func TestDiscardsAreCountedAndLogged(t *testing.T) {
 	for how, discard := range map[api.Removal]func(r *rig, id api.MsgID){
-		api.DiscardUndeliverable: func(r *rig, _ api.MsgID) { r.failAndEvict() },
-		api.DiscardExpired:       func(r *rig, _ api.MsgID) { r.pass(retains + time.Minute) },
-		api.DiscardPurged:        func(r *rig, _ api.MsgID) { r.do(api.Request{Shard: pushed.Shard(), Call: &api.Clear{}}) },
+		api.DiscardExpired: func(r *rig, _ api.MsgID) { r.pass(retains + time.Minute) },
+		api.DiscardPurged:  func(r *rig, _ api.MsgID) { r.do(api.Request{Shard: pushed.Shard(), Call: &api.Clear{}}) },
 		api.DiscardRemoved: func(r *rig, _ api.MsgID) {
 			r.do(api.Request{Shard: pushed.Shard(), Call: &api.Discard{Spans: []api.Span{{N: 1}}}})
 		},
@@ -81,13 +80,12 @@ func TestDeletingASubscriptionDiscardsItsMessages(t *testing.T) {
 func TestDiscardLogHasARateLimit(t *testing.T) {
 	r, log := countingRig(t)
 	for range 30 {
-		r.publish(api.Publication{}, "a")
-		r.failAndEvict()
+		r.publishAndLose()
 	}
-	require.Equal(t, 1, strings.Count(log.String(), "reason=undeliverable"))
+	require.Equal(t, 1, strings.Count(log.String(), "reason=damaged"))
 	r.pass(discardLogPeriod * time.Millisecond)
-	require.Equal(t, 2, strings.Count(log.String(), "reason=undeliverable"))
-	require.Contains(t, log.String(), "from="+pushed.String()+" reason=undeliverable messages=29")
+	require.Equal(t, 2, strings.Count(log.String(), "reason=damaged"))
+	require.Contains(t, log.String(), "from="+pushed.String()+" reason=damaged messages=29")
 }
 
 func TestLossesAreRecentForAnHour(t *testing.T) {
@@ -97,8 +95,7 @@ func TestLossesAreRecentForAnHour(t *testing.T) {
 		want  int64
 	}{{0, 1}, {api.LossMemory - time.Minute, 2}, {api.LossMemory, 1}} {
 		r.pass(step.pause)
-		r.publish(api.Publication{}, "a")
-		r.failAndEvict()
+		r.publishAndLose()
 		require.Equal(t, step.want, r.loadsNow()[pushed.Shard()].RecentlyLost)
 	}
 	r.pass(api.LossMemory)

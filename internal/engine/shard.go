@@ -28,7 +28,7 @@ type shard struct {
 	// receives and status requests wait for the last one.
 	expiresInSteps bool
 
-	removingFailed bool // a step of maybeRemoveFailed is scheduled or in progress
+	movingFailed bool // a step of maybeDeadLetterFailed is scheduled or in progress
 
 	checkedJobSpec string // of the ended job that maybeRedactJob has examined last
 

@@ -18,7 +18,6 @@ type replicaState struct {
 	stats   Stats
 	pushes  pushStatuses
 	space   set.Space
-	evicts  bool // see set.Evictor
 	memory  memoryUse
 	leading bool
 	term    uint64 // of this replica's latest leadership

@@ -274,7 +274,11 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		call = new(*call)
 		call.Start, later = m.locateReplay(c, m.b.Subscriber(s.id), call.Start)
 		return call, nil, later
-	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.DropShard, *api.ChangeFailed, *api.Transfer,
+	case *api.ChangeFailed:
+		if call.Action != api.EvictFailed {
+			return call, nil, false
+		}
+	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.DropShard, *api.Transfer,
 		*api.Discard, *api.ChangeDelay, *api.ReplayPage, *api.RaiseLevel, *api.Handover, *command.SetClock:
 		return call, nil, false
 	case *api.Clear:

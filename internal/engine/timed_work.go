@@ -53,7 +53,7 @@ func (m *Machine) RunTimedWork(now int64, pushed []api.ShardID) TimedWork {
 			work.Busy = work.Busy || s.round.busy
 			dueAt(s.round.step.at)
 		}
-		if m.failedAction(s) != 0 {
+		if m.mayDeadLetterFailed(s) {
 			dueAt(m.now + failedInterval)
 		}
 		if queries := s.queryState(); queries != nil {

@@ -21,6 +21,9 @@ type Backend struct {
 	RefusalLog  *RefusalLog        // likewise; may be nil
 	CheckURL    func(string) error // likewise; it fails for a URL to which the node never delivers; may be nil
 	resendLocks *queueLocks
+
+	// FailedBacklog tells Advise about the failed messages of an account. It must be set like AWS, and may be nil.
+	FailedBacklog func(account string) api.FailedBacklog
 }
 
 // NewBackend wraps u with authorization checks.

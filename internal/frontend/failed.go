@@ -24,30 +24,43 @@ func (b *Backend) ChangeFailed(ctx context.Context, t Target, c FailedChange) (d
 	if err := b.checkMessageChange(&t, &like); err != nil {
 		return done, err
 	}
-	shards, err := b.shardsOf(ctx, &t)
+	shard, err := b.failedShard(ctx, &t)
 	if err != nil {
 		return done, err
 	}
 	switch look := c.Filter; {
 	case look.Searches() || look.Since != 0 || look.Until != 0 || (c.CountOnly && look.From != nil):
-		call.Spans, done.Next, err = b.findFailed(ctx, &t, shards[0], look)
+		call.Spans, done.Next, err = b.findFailed(ctx, &t, shard, look)
 		done.Messages = int64(len(call.Spans))
 		if err != nil || c.CountOnly || done.Messages == 0 {
 			return done, err
 		}
 	case c.CountOnly:
-		status, err := followForPayload[api.PushStatus](ctx, b, api.Request{Shard: shards[0], Call: &api.Status{}})
+		status, err := followForPayload[api.PushStatus](ctx, b, api.Request{Shard: shard, Call: &api.Status{}})
 		return api.FailedChanged{Messages: status.FailedMessages}, err
 	case look.From != nil:
 		call.From = api.ShardPosition{Lane: look.From.Lane, Seq: look.From.Seq}
 	}
 	audit := t.caller.Audit.recordCall(&t, call, func(*api.Reply, error) {}, idsInFilter(&c.Filter)...)
-	changed, err := followForPayload[api.FailedChanged](ctx, b, api.Request{Shard: shards[0], Call: call, By: t.caller.traceCaller()})
+	changed, err := followForPayload[api.FailedChanged](ctx, b, api.Request{Shard: shard, Call: call, By: t.caller.traceCaller()})
 	audit(nil, err)
 	if len(call.Spans) > 0 {
 		changed.Next = done.Next
 	}
 	return changed, err
+}
+
+// failedShard returns the shard of the target's subscription. On a shared topic, it must be the caller's own.
+func (b *Backend) failedShard(ctx context.Context, t *Target) (api.ShardID, error) {
+	if !t.isForeign() {
+		shard, _, err := b.messageShard(ctx, t)
+		return shard, err
+	}
+	own, err := b.ownSubscription(ctx, t)
+	if err != nil {
+		return 0, err
+	}
+	return own.ID.Shard(), nil
 }
 
 // findFailed returns a span for each of the next failed messages that match, and the position at which to continue.

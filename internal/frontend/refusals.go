@@ -106,6 +106,14 @@ func (r *Refusals) record(action Action, by *Caller, to Target, refusal *api.Err
 	r.series[cause] = refusalSeries{series.first, now}
 }
 
+// DisksFull reports whether a series of refusals for full disks has not ended.
+func (r *Refusals) DisksFull() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	series, known := r.series[refusalCause{reason: api.ErrDiskFull.Reason}]
+	return known && r.clock.Mono()-series.last <= refusalGap
+}
+
 // Current returns the length of each series that has not ended, by a name such as "queue orders (heap_full)".
 func (r *Refusals) Current() map[string]time.Duration {
 	r.mu.Lock()

@@ -285,7 +285,8 @@ func (n *Node) buildAccessControl() {
 	n.keys = keystore.New(n.meta, n.vault, n.clock, n.opt.issuerNames())
 	n.quotas = &quota.Exchange{
 		Limiter: quota.NewLimiter(n.clock), Table: func() quota.Table { return n.meta.Table() },
-		Network: n.network, StoredMessages: n.router.StoredMessages, EvictFailed: n.router.EvictFailed, Clock: n.clock,
+		Network: n.network, StoredMessages: n.router.StoredMessages, Clock: n.clock,
+		DisksFull: func() bool { return !n.disk.HasRoom() || n.refusals.DisksFull() },
 	}
 	n.audit = &audit.Reporter{Meta: n.meta, Drain: n.notes.Drain, Identity: n.identity, Clock: n.clock}
 }

@@ -35,6 +35,7 @@ func (n *Node) startFrontends() {
 	backend := frontend.NewBackendWithClock(n.opt.TestServer.wrap(router), n.clock)
 	backend.Refusals = n.refusals
 	backend.RefusalLog = frontend.NewRefusalLog(n.clock, n.log)
+	backend.FailedBacklog = n.router.FailedBacklog
 	backend.CheckURL = n.push.CheckEndpoint
 	pages := n.newConsole(backend)
 	n.httpServer = cmqhttp.New(cmqhttp.Config{

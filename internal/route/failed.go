@@ -2,31 +2,16 @@ package route
 
 import (
 	"cmp"
-	"context"
-	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// EvictFailed removes failed messages of the owner's subscriptions until at most room are left, going by the last result
-// of StoredMessages. The subscriptions with the most go first. Every node calls it, so each request says how many
-// messages stay, and not how many go.
-func (r *Router) EvictFailed(ctx context.Context, owner string, room int64) {
-	r.count.mu.Lock()
-	list := slices.Clone(r.count.failed[owner])
-	r.count.mu.Unlock()
-	slices.SortFunc(list, func(a, b failedCount) int { return cmp.Or(cmp.Compare(a.n, b.n), cmp.Compare(a.id, b.id)) })
-	for _, f := range list {
-		leave := min(f.n, room)
-		room -= leave
-		for excess := f.n - leave; excess > 0; excess -= api.MaxFailedPerChange {
-			call := &api.ChangeFailed{Action: api.EvictFailed, Leave: uint64(leave)}
-			if _, err := r.Follow(ctx, api.Request{Shard: f.id.Shard(0), Call: call}); err != nil {
-				r.log.Debug("failed messages above an account's quota could not be removed yet", "account", owner, "err", err)
-				break
-			}
-		}
+// FailedBacklog returns the owner's subscription with the most failed messages, as StoredMessages last counted them.
+func (r *Router) FailedBacklog(owner string) api.FailedBacklog {
+	if failed := r.count.failed.Load(); failed != nil {
+		return (*failed)[owner]
 	}
+	return api.FailedBacklog{}
 }
 
 // failedCount is the number of a subscription's failed messages.
@@ -36,10 +21,30 @@ type failedCount struct {
 	n     int64
 }
 
-func (c *messageCount) failedByOwner() map[string][]failedCount {
-	all := make(map[string][]failedCount)
+// failedBacklogs returns the result of FailedBacklog for each owner that has failed messages.
+func (c *messageCount) failedBacklogs() map[string]api.FailedBacklog {
+	largest := make(map[string]failedCount)
 	for _, f := range c.failed {
-		all[f.owner] = append(all[f.owner], f)
+		if other := largest[f.owner]; cmp.Or(cmp.Compare(f.n, other.n), cmp.Compare(other.id, f.id)) > 0 {
+			largest[f.owner] = f
+		}
+	}
+	all := make(map[string]api.FailedBacklog, len(largest))
+	for owner, f := range largest {
+		if s := c.table.SubscriptionByShard(f.id.Shard(0)); s != nil {
+			topic := topicNameIn(c.table, owner, c.table.TopicByID(s.Topic))
+			all[owner] = api.FailedBacklog{Topic: topic, Subscription: s.Name, Failed: f.n, Stored: c.messages[owner]}
+		}
 	}
 	return all
+}
+
+// topicNameIn returns the name that a topic has in an account: the name of its share, unless the account owns it.
+func topicNameIn(table Table, account string, t *api.Topic) string {
+	for _, x := range table.SharedWith(account) {
+		if x.AllowsSubscribing() && x.Owner == t.Owner && api.FoldName(x.Name) == api.FoldName(t.Name) {
+			return x.As
+		}
+	}
+	return t.Name
 }

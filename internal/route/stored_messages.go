@@ -42,11 +42,12 @@ type backlogCount struct {
 
 // keptCount lets StoredMessages update its last count, if the owners have too many queues and subscriptions to ask for all of them.
 type keptCount struct {
-	mu     sync.Mutex
-	last   *messageCount
-	failed map[string][]failedCount // by owner, as of the last call
+	mu   sync.Mutex
+	last *messageCount
 
 	queued atomic.Pointer[map[string]int64] // a copy of messageCount.queued; mu is held too long for its readers
+
+	failed atomic.Pointer[map[string]api.FailedBacklog] // by owner
 }
 
 // QueuedMessages returns the messages in the owner's queues, without its subscriptions, as StoredMessages last counted them.
@@ -58,8 +59,8 @@ func (r *Router) QueuedMessages(owner string) int64 {
 }
 
 // StoredMessages counts the messages in the queues, subscriptions and topic histories of each owner, including prepared
-// messages. An owner is in incomplete if a set has not answered, so that it may have more. If it is called every few
-// seconds with the same owners, its work is proportional to those that have changed.
+// and failed messages. An owner is in incomplete if a set has not answered, so that it may have more. If it is called
+// every few seconds with the same owners, its work is proportional to those that have changed.
 func (r *Router) StoredMessages(ctx context.Context, owners []string) (messages map[string]int64, incomplete map[string]bool) {
 	count, current := new(messageCount), false
 	r.count.mu.Lock()
@@ -70,7 +71,7 @@ func (r *Router) StoredMessages(ctx context.Context, owners []string) (messages 
 		current = r.sync(ctx) == nil
 		count = r.countMessages(ctx, r.cfg.Meta.Table(), owners)
 	}
-	r.count.failed = count.failedByOwner()
+	r.count.failed.Store(new(count.failedBacklogs()))
 	r.count.queued.Store(new(maps.Clone(count.queued)))
 	messages, incomplete = make(map[string]int64, len(owners)), make(map[string]bool)
 	for _, owner := range owners {
@@ -215,7 +216,7 @@ func (c *messageCount) record(loads *setLoads, backlogs ...*api.Queue) {
 			continue
 		}
 		load := loads.of(c.table, q)
-		one := backlogCount{owner: q.Owner, messages: load.Messages() + load.Prepared}
+		one := backlogCount{owner: q.Owner, messages: load.Messages() + load.Prepared + load.FailedMessages}
 		if c.table.QueueByID(q.ID) != nil {
 			one.queued = one.messages
 		}

@@ -9,7 +9,7 @@ import (
 // The test chooses the seeds with a push subscription that gives messages up early.
 func TestFailedMessagesSurviveFaults(t *testing.T) {
 	redriven := 0
-	faults := []string{"crash", "powercut", "transfer", "lostreply", "switch", "force"} // a full disk would evict them
+	faults := []string{"crash", "powercut", "transfer", "lostreply", "switch", "force", "fulldisk"}
 	for seed, runs := uint64(1), 0; runs < tier.Size(8, 24); seed++ {
 		if !givesUpEarly(seed) || !newStream(seed, "pushes").chance(35) {
 			continue

@@ -159,7 +159,6 @@ type machine struct {
 var (
 	_ set.ClockOffsetKeeper = (*machine)(nil)
 	_ set.WallOffsetKeeper  = (*machine)(nil)
-	_ set.Evictor           = (*machine)(nil)
 	_ set.MemoryUser        = (*machine)(nil)
 	_ set.BufferReporter    = (*machine)(nil)
 	_ set.ReleaseCounter    = (*machine)(nil)

@@ -167,12 +167,18 @@ func (v *pageRequest) authorizedCall(do frontend.Action, on string, run func(con
 	}
 	if do.Sends() {
 		if full := v.config.Quotas.CheckBacklog(to.Account()); full != nil {
-			return full
+			return v.config.Backend.Advise(to, full)
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), callTimeout)
 	defer cancel()
-	return run(ctx, to)
+	err := run(ctx, to)
+	if refusal, ok := errors.AsType[*api.Error](err); ok && api.EffectOf(err) == api.EffectNone {
+		if advised := v.config.Backend.Advise(to, refusal); advised != refusal {
+			return advised
+		}
+	}
+	return err
 }
 
 // callAndWait authorizes a call, sends it to a queue or topic, and waits for the reply.

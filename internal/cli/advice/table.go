@@ -135,7 +135,7 @@ var adviceTable = []errorAdvice{
 	{err: api.ErrInFlightMemory, advice: "all queues of a node share this memory; see their messages in flight with: cmq queue list"},
 	{err: api.ErrMemoryFull, advice: "an operator can see what uses the memory with: cmq cluster status"},
 	{err: api.ErrDiskFull, anyReason: true,
-		advice: "receiving and deleting messages frees space; an operator can see what uses it with: cmq cluster status"},
+		advice: "repeat the command when there is space; see docs/runbooks/disk-full.md"},
 	{err: api.ErrHandleInvalid, advice: "the visibility timeout has ended, or the message is already deleted; receive it again to get a new handle"},
 	{err: api.ErrHandleFormat, problem: "this is not a receipt handle", advice: "the handle is in the second column of: cmq receive"},
 

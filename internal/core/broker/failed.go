@@ -57,7 +57,7 @@ func (b *Broker) changeFailed(s *shard, c *api.ChangeFailed, r *Result) {
 	r.N = int(b.changedFailed.Sum(api.Removal.IsFailure))
 }
 
-// evicts reports whether the current operation evicts failed messages.
+// evicts reports whether the current operation is an api.EvictFailed, which only old logs have.
 func (b *Broker) evicts() bool {
 	c, ok := b.call.(*api.ChangeFailed)
 	return ok && c.Action == api.EvictFailed
@@ -67,7 +67,7 @@ func (b *Broker) evicts() bool {
 func (b *Broker) recordEviction(id api.ShardID, s *shard, out *Output) {
 	for reason, n := range b.changedFailed {
 		if n > 0 {
-			b.recordRemoval(s, Removed{Shard: id, How: api.Removal(reason), N: n, Evicted: true}, out)
+			b.recordRemoval(s, Removed{Shard: id, How: api.Removal(reason), N: n}, out)
 		}
 	}
 }

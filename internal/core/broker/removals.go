@@ -21,7 +21,6 @@ type Removed struct {
 	N     int64
 
 	Prepared int64 // how many of the N messages were not committed yet
-	Evicted  bool  // they were failed messages, and How is their reason
 
 	OfSubscription bool // the shard belongs to a subscription; it may be gone after the operation
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/iam/auth"
+	"github.com/opencmq/cmq/internal/iam/quota"
 )
 
 // ErrorType is one of AWS's errors. Programs compare the code. In the JSON protocol, SDKs select an exception class by the shape.
@@ -107,7 +108,12 @@ func (c *Call) Translate(err error) *Error {
 	if lost := api.LossIn(err); lost != nil && internal {
 		return internalError.With("The request may have taken effect in part: %s", lost.Text)
 	}
-	return c.translateRefusal(refusal)
+	advised := c.Advise(c.Backend(), refusal)
+	e := c.translateRefusal(advised)
+	if quota.IsBacklogQuota(refusal) { // the translation has a fixed text, without the quota and the advice
+		e.Message = strings.TrimSuffix(e.Message, ".") + strings.TrimPrefix(advised.Text, api.ErrHeapFull.Text)
+	}
+	return e
 }
 
 // translateRefusal converts the error that a CMQ client would get.

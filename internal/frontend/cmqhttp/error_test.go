@@ -41,7 +41,8 @@ func TestBackendErrors(t *testing.T) {
 		answer string
 	}{
 		{api.ErrHeapFull, refusal("4410", "(10240)reach maximum retention number of message")},
-		{api.ErrDiskFull, refusal("6080", "(10800)the disks of the server are full, please try later")},
+		{api.ErrDiskFull, refusal("6080", "(10800)the disks of the server are full, please try later: "+
+			"deleting messages frees space; an operator can add space, or see what uses it with: cmq cluster status")},
 		{api.ErrQueueNameBusy, refusal("6040", "(10660)it will take some time to release resources of previous queue before you create a new one with the same name, please try later")},
 		{api.ErrThrottled, refusal("4420", "(10250)qps throttling")},
 		{api.ErrFrequency, refusal("4480", "(10460)exceed interface frequency limit, please slow down")},

@@ -372,7 +372,7 @@ func (c *call) refuse(err error) {
 		return
 	}
 	refusal, internal := frontend.Refusal(c.Action, err)
-	refusal = frontend.RefusalForName(c.lastName, refusal)
+	refusal = frontend.RefusalForName(c.lastName, c.Advise(c.backend(), refusal))
 	if internal && !c.ClientClosed() {
 		c.LogFailure(err)
 	}

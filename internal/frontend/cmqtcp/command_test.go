@@ -43,6 +43,9 @@ func TestOneWay(t *testing.T) {
 	})
 }
 
+var diskFullWithAdvice = api.ErrDiskFull.Because(
+	"deleting messages frees space; an operator can add space, or see what uses it with: cmq cluster status")
+
 // A failure of the Backend is reported with the API's module number and reveals no details.
 func TestFailuresOfTheBackend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -57,7 +60,7 @@ func TestFailuresOfTheBackend(t *testing.T) {
 			api.ErrBusy:     {sendTo(1, "jq", "a"): api.ErrThrottled, receiveFrom(1, "jq", 3): api.ErrThrottled},
 			api.ErrHeapFull: {sendTo(1, "jq", "a"): api.ErrHeapFull},
 			api.ErrTooMany:  {receiveFrom(1, "jq", 3): api.ErrTooMany},
-			api.ErrDiskFull: {sendTo(1, "jq", "a"): api.ErrDiskFull},
+			api.ErrDiskFull: {sendTo(1, "jq", "a"): diskFullWithAdvice},
 		} {
 			r.fake.Fail(err)
 			for m, refused := range want {

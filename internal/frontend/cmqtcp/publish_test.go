@@ -72,7 +72,7 @@ func TestPublishFails(t *testing.T) {
 		r := newRig(t, nil)
 		r.topic("jt", api.FilterTags, "red")
 		c := r.login()
-		for err, want := range map[error]*api.Error{errors.New("disk on fire"): api.ErrSendFailed, api.ErrBusy: api.ErrThrottled, api.ErrDiskFull: api.ErrDiskFull} {
+		for err, want := range map[error]*api.Error{errors.New("disk on fire"): api.ErrSendFailed, api.ErrBusy: api.ErrThrottled, api.ErrDiskFull: diskFullWithAdvice} {
 			r.fake.Fail(err)
 			require.Equal(t, result(want), text(c.call(publishTo(1, "jt", "x"))))
 			require.Equal(t, result(want), text(c.call(publishTo(1, "jt", "x", "y"))))

@@ -248,7 +248,7 @@ func (r *request) conclude(e *api.Error) head {
 	h := head{seqno: r.seqno, cmd: r.cmd}
 	if e != nil {
 		r.c.server.config.Backend.RecordRefusal(r.action, r.caller, r.target, e)
-		h = refusal(r.seqno, r.cmd, e)
+		h = refusal(r.seqno, r.cmd, r.c.server.config.Backend.Advise(r.target, e))
 	}
 	return r.c.counted(r.action, h)
 }

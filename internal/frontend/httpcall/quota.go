@@ -3,6 +3,7 @@ package httpcall
 import (
 	"time"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
 )
@@ -58,6 +59,11 @@ func (c *Call) Authorize(b *frontend.Backend, name, subscription string) (fronte
 // RecordRefusal passes the refusal of the call, or of one of its entries, to b.RecordRefusal.
 func (c *Call) RecordRefusal(b *frontend.Backend, err error) {
 	b.RecordRefusal(c.Action, &c.Caller, c.target, err)
+}
+
+// Advise passes the refusal of the call, or of one of its entries, to b.Advise.
+func (c *Call) Advise(b *frontend.Backend, refusal *api.Error) *api.Error {
+	return b.Advise(c.target, refusal)
 }
 
 // LogRefusal passes the refusal of a send to b.LogRefusal. name is the queue or topic as the request has it.

@@ -128,6 +128,7 @@ func (c *call) failureOf(err error) *failure {
 	if internal && !c.ClientClosed() {
 		c.LogFailure(err)
 	}
+	refusal = c.Advise(c.config.Backend, refusal)
 	return &failure{statusOf(refusal), refusal.Reason, c.textOf(refusal), max(refusal.RetryAfter, time.Second)}
 }
 

@@ -76,8 +76,12 @@ func (p *Preset) Allows(a Action) bool {
 	return slices.Contains(p.classes, a.Class()) || slices.Contains(p.also, a.String())
 }
 
-// ShareAllows reports whether an accepted share has a preset that allows the action.
+// ShareAllows reports whether an accepted share has a preset that allows the action. A subscriber may also redrive and
+// delete its own failed messages, which count towards its quota. The front end refuses it the rest of that action.
 func ShareAllows(x *api.Sharing, a Action) bool {
+	if a.String() == "SetSubscriptionMessageState" && x.AllowsSubscribing() {
+		return true
+	}
 	for name := range strings.SplitSeq(x.Preset, ",") {
 		if p := PresetNamed(name); p != nil && p.Allows(a) {
 			return !x.IsOffer()

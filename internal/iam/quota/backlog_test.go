@@ -21,7 +21,7 @@ func TestIncompleteCountOnlyRaisesTheBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		account := &oneAccount{Number: "1", Quotas: api.AccountQuotas{Backlog: 10}}
 		e := &Exchange{Limiter: NewLimiter(clock.Real()), Table: func() Table { return account }, Clock: clock.Real()}
-		e.EvictFailed = func(context.Context, string, int64) {}
+		e.DisksFull = func() bool { return false }
 		e.Limiter.Set(map[string]*api.AccountQuotas{"1": &account.Quotas})
 		counts := []struct {
 			messages int64

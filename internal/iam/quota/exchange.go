@@ -48,9 +48,9 @@ type Exchange struct {
 	// StoredMessages counts the messages in each account's queues and subscriptions. An incomplete count may be too low. It is also
 	// called without accounts, so that it can release what it remembers.
 	StoredMessages func(ctx context.Context, accounts []string) (messages map[string]int64, incomplete map[string]bool)
-	// EvictFailed reduces an account's failed messages to room. StoredMessages does not count them, so they never cause
-	// a refusal. They may only use the part of the quota that other messages leave.
-	EvictFailed func(ctx context.Context, account string, room int64)
+	// DisksFull reports whether clients of this node may be refused for lack of disk space. StoredMessages then counts
+	// the accounts without a quota too, so that the refusals can name their failed messages.
+	DisksFull func() bool
 
 	// countedAt has, for each account of the last count, the monotonic time at which its last complete count began.
 	countedAt atomic.Pointer[map[string]time.Duration]
@@ -84,18 +84,22 @@ func (e *Exchange) Run(ctx context.Context) {
 func (e *Exchange) CountBacklogs(ctx context.Context) {
 	for ctx.Err() == nil {
 		clock.Wait(ctx, e.Clock, clock.Align(e.Clock, backlogInterval), nil)
-		var limited []string
-		quotas := make(map[string]int64)
+		var accounts, limited []string
+		all := e.DisksFull()
 		for _, a := range e.Table().Accounts() {
 			if a.Quotas.Backlog > 0 {
-				limited, quotas[a.Number] = append(limited, a.Number), a.Quotas.Backlog
+				limited = append(limited, a.Number)
+			}
+			if a.Quotas.Backlog > 0 || all {
+				accounts = append(accounts, a.Number)
 			}
 		}
 		ctx, cancel := clock.WithTimeout(ctx, e.Clock, backlogTimeout)
 		began := e.Clock.Mono()
-		counts, incomplete := e.StoredMessages(ctx, limited)
-		countedAt := make(map[string]time.Duration, len(counts))
-		for account, messages := range counts {
+		counts, incomplete := e.StoredMessages(ctx, accounts)
+		countedAt := make(map[string]time.Duration, len(limited))
+		for _, account := range limited {
+			messages := counts[account]
 			countedAt[account] = began
 			if incomplete[account] {
 				countedAt[account], _ = e.lastCompleteCount(account)
@@ -104,9 +108,6 @@ func (e *Exchange) CountBacklogs(ctx context.Context) {
 			e.Limiter.SetBacklog(account, messages)
 		}
 		e.countedAt.Store(&countedAt)
-		for account, messages := range counts {
-			e.EvictFailed(ctx, account, max(quotas[account]-messages, 0))
-		}
 		cancel()
 	}
 }

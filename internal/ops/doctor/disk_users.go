@@ -77,8 +77,9 @@ func judgeDiskUsers(subject string, users []adminapi.DiskUser) (list []Finding) 
 			f.Do = fmt.Sprintf("Resume the subscription, repair its endpoint, or consume its queue. To give its messages up, "+
 				"run with a key of account %s: cmq subscription delete-messages %s %s --waiting", u.Account, u.Topic, u.Subscription)
 			if u.Failed > u.Messages-u.Failed {
-				f.Do = fmt.Sprintf("Most of its messages have failed. Redrive them, or give them up "+
-					"with a key of account %s: cmq subscription delete-messages %s %s",
+				f.Do = fmt.Sprintf("Most of its messages have failed. Repair its destination and redrive them "+
+					"(cmq subscription redrive), or give them up with a key of account %s: "+
+					"cmq subscription delete-messages %s %s",
 					u.Account, u.Topic, u.Subscription)
 			}
 			list = append(list, f)

@@ -36,15 +36,6 @@ type WallOffsetKeeper interface {
 	ObserveWallOffset(ms int64)
 }
 
-// Evictor is a Machine that deletes data to make room.
-//
-// Without it, the machine cannot tell whether the set is full or a replica is merely absent (space.go).
-type Evictor interface {
-	// SetFullByReports tells the leader's machine whether the set would refuse sends even if all absent replicas
-	// returned with space. It is called when that changes.
-	SetFullByReports(full bool)
-}
-
 // MemoryUser is a Machine whose leader limits the growth of its state.
 //
 // Without it, the replica reports MemoryOK and no budget, and as leader it ignores its peers' memory (memory.go).

@@ -53,7 +53,6 @@ type list struct {
 	budget, peerBudget     int64
 	takenAt                uint64 // index at the last TakeDeletions
 
-	fullByReports bool
 }
 
 func (l *list) BuffersFull() bool     { return l.buffersFull }
@@ -98,8 +97,6 @@ func (l *list) Wake() int64      { return 0 }
 func (l *list) Due(int64)        {}
 func (l *list) Time() int64      { return 0 }
 func (l *list) SetSpace(s Space) { l.space = s }
-
-func (l *list) SetFullByReports(full bool) { l.fullByReports = full }
 
 func (l *list) Digest() uint64 {
 	sum := l.corruption

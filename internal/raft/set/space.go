@@ -22,7 +22,6 @@ type disks struct {
 	free            uint64 // bytes of the local disk that a new file can take
 	unchecked       int    // bytes given to the log since the last spaceCheck
 	reported        Space  // the level last passed to Machine.SetSpace, possibly in an earlier term
-	reportedFull    bool   // the value last passed to Evictor.SetFullByReports, likewise
 	peers           map[api.NodeID]peerDisk
 	hint            spaceHint     // from the leader
 	quorum          quorumSpace   // used while leading
@@ -160,22 +159,6 @@ func (d *disks) levelWithout(r *Replica, now Now, voters []uint64, ignored []api
 	return levels[min(len(voters)/2, len(levels)-1)], len(levels) > len(voters)/2
 }
 
-// fullByReports reports whether so many voters report low space themselves that the others are no majority. Unlike
-// level, it does not count an absent replica as full.
-func (d *disks) fullByReports(r *Replica, now Now) bool {
-	voters, others := r.conf.GetVoters(), 0
-	for _, id := range voters {
-		p := d.peers[api.NodeID(id)]
-		if id == uint64(r.id) {
-			p = peerDisk{raftSeenAt: now.Mono, space: r.space()}
-		}
-		if !p.present(now) || p.space == SpaceOK {
-			others++
-		}
-	}
-	return others <= len(voters)/2
-}
-
 // known returns the set's level as far as this replica knows it. A follower takes it from the leader's space hint.
 func (d *disks) known(r *Replica) Space {
 	switch {
@@ -187,18 +170,13 @@ func (d *disks) known(r *Replica) Space {
 	return Space(min(d.hint.level-1, uint64(SpaceReserve)))
 }
 
-// report passes the set's level and fullByReports to the leader's machine, if they have changed.
+// report passes the set's level to the leader's machine, if it has changed.
 func (d *disks) report(r *Replica, now Now) {
 	// While the members change, an entry needs a majority of the old voters too.
 	level := max(d.level(r, now, r.conf.GetVoters()), d.level(r, now, r.conf.GetVotersOutgoing()))
 	if level != d.reported {
 		d.reported = level
 		r.machine.SetSpace(level)
-	}
-	full := d.reported != SpaceOK && d.fullByReports(r, now)
-	if m, ok := r.machine.(Evictor); ok && full != d.reportedFull {
-		d.reportedFull = full
-		m.SetFullByReports(full)
 	}
 }
 

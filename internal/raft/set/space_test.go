@@ -270,21 +270,3 @@ func TestLeaderLearnsTheMemoryPressureOfPresentPeers(t *testing.T) {
 	require.Equal(t, ReceivedFull, l.m.peerPressure)
 	require.Zero(t, l.m.peerBudget)
 }
-
-func TestOnlyReportsOfLowSpaceAllowEvictions(t *testing.T) {
-	c := newThreeNodeSet(t)
-	l := c.elect(1)
-	c.members[3].r.SetSpace(SpaceSoft)
-	c.crash(2)
-	c.tick(int(peerTimeout/TickInterval) + 2)
-	require.Equal(t, SpaceSoft, l.m.space)
-	require.False(t, l.m.fullByReports, "an absent replica is not a full one")
-
-	l.r.SetSpace(SpaceSoft) // the set's level stays the same
-	c.tick(4)
-	require.True(t, l.m.fullByReports)
-
-	l.r.SetSpace(SpaceOK)
-	c.tick(4)
-	require.False(t, l.m.fullByReports)
-}

@@ -161,22 +161,6 @@ func TestFailedMessagesAreMirroredAndErased(t *testing.T) {
 	})
 }
 
-func TestFailedMessagesMakeRoomAtTheQuota(t *testing.T) {
-	nodetest.Run(t, func(t *testing.T) {
-		c := startSNSTopic(t, api.TopicSettings{}, sampleEverySecond)
-		ids := c.publishTooLarge("one", "two", "three")
-		_, err := c.Node(1).Meta.Commit(c.Context(), &meta.SetAccountQuotas{Number: "1", Quotas: api.AccountQuotas{Backlog: 3}})
-		require.NoError(t, err)
-		<-time.After(5 * time.Second) // every node counts the messages
-		_, err = c.CMQ(1).Queue("billing").Send(c.Context(), "new")
-		require.NoError(t, err)
-
-		require.EqualValues(t, 1, c.awaitAlarm("messages-lost").Value)
-		require.Equal(t, map[string]int64{"rejected": 1}, c.awaitFailed(2).Discards.ByReason)
-		require.Equal(t, "dropped rejected", c.lastStep(ids[0]))
-	})
-}
-
 func TestFailedMessagesMoveToANewDeadLetterQueueAtBothSites(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		north, south := snsTopic{nodetest.StartSite(t, 1, 1)}, snsTopic{nodetest.StartSite(t, 2, 1)}
