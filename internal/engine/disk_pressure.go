@@ -71,11 +71,26 @@ func (m *Machine) diskRefuses(req api.Request) bool {
 		switch {
 		case call.Cancel:
 			return false
-		case !call.Due && len(call.Bodies) > 0: // due messages must join their groups, or nobody can receive them
+		case len(call.Bodies) > 0: // due messages are released in place instead; see regrouping
 			return true
 		}
 	}
 	return m.diskTooFullFor(req.Call.Kind())
+}
+
+// diskRefusesCopy reports whether the disks are too full for the changes of a relocation. Final changes, which are
+// exported after the handover, go on to the hard threshold, because the unit is unavailable until they are applied.
+func (m *Machine) diskRefusesCopy(final bool) bool {
+	return m.space >= set.SpaceHard || (m.space == set.SpaceSoft && !final)
+}
+
+// lacksRoomForSends reports whether a shard refuses sends because of full disks, here or at its synchronous mirror.
+func (m *Machine) lacksRoomForSends(id api.ShardID) bool {
+	if m.diskTooFullFor(api.KindSend) {
+		return true
+	}
+	t, mirrored := m.b.Mirror(id)
+	return mirrored && m.mirrors.MirrorFull(t.Unit) && m.mirrors.Stalled(t.Unit)
 }
 
 // reportTakesRoomOfRestore reports whether entries of the reconciliation report must wait at a set that refuses
@@ -92,7 +107,7 @@ func (m *Machine) refuseIfFull(c *Call, s *shard) (refused bool) {
 		return false
 	}
 	switch call := c.req.Call.(type) {
-	case *api.Send, *api.Prepare, *api.Publish, *api.Transfer, *api.ReplayPage:
+	case *api.Send, *api.Prepare, *api.Publish, *api.Transfer, *api.ReplayPage, *api.ChangeDelay:
 		refused = m.diskRefuses(c.req)
 	case *api.Spread: // its source repeats it, and dropLargeShares then admits the shares that fit
 		_, kept := m.judgeShares(call)

@@ -82,3 +82,12 @@ func TestWaitingMessagesAreRefusedWhenTheDisksFill(t *testing.T) {
 		require.Len(t, r.receive(2), c.stored, name)
 	}
 }
+
+func TestChangesOfARelocationThatWaitForAnEntryStopAtTheSoftThreshold(t *testing.T) {
+	a, b := twoSets(t, 0, nil)
+	a.send(numbered(3)...)
+	waiting, _ := b.submit(api.Request{Call: beginCopy(a, b, 2).export()})
+	b.m.SetSpace(set.SpaceSoft)
+	b.settle()
+	require.Equal(t, api.ErrDiskFull, waiting.got.Reply.Err)
+}

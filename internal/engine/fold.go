@@ -120,7 +120,7 @@ func (f *folding) read(refs *msgindex.Log, id api.ShardID, since uint64) error {
 func (fo *folder) proposeFold(id api.ShardID, f *folding, err error) {
 	switch {
 	case fo.byShard[id] != f: // the shard was dropped, or this replica no longer leads
-	case err != nil || len(f.lanes) < 2:
+	case err != nil || len(f.lanes) < 2 || fo.space > set.SpaceOK:
 		fo.cfg.Logger.Debug("the index entries of deleted delayed messages were not compacted this time; no message is affected", "set", fo.cfg.Set, "shard", id, "err", err)
 		f.busy = false
 	case !mayBeFolded(f.lanes[len(f.lanes)-1].Lane, f.runs[len(f.runs)-1].Time-f.runs[0].Time):

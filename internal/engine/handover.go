@@ -116,14 +116,13 @@ func (m *Machine) afterRelocation() {
 	}
 }
 
-// follow handles changes for the copy of a unit. Final changes, which are exported after the handover, are accepted up to the hard
-// disk limit, because the unit is unavailable until they are applied.
+// follow handles changes for the copy of a unit.
 func (m *Machine) follow(c *Call, call *api.Follow) {
 	f, ok := incoming.ParseFeedBatch(c.req.Shard, call.Changes)
 	switch {
 	case !ok:
 		c.refuse(api.ErrParameters)
-	case m.space >= set.SpaceHard || m.space >= set.SpaceSoft && !f.Final:
+	case m.diskRefusesCopy(f.Final):
 		m.refuseFull(c)
 	case f.Empty():
 		c.finish(&Result{Reply: api.Reply{Progress: api.ProgressReversible}}, nil)

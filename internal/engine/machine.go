@@ -414,6 +414,10 @@ func (m *Machine) add(c *Call) (added, full bool) {
 		c.finish(nil, context.Canceled)
 		return false, false
 	}
+	if c.follow != nil && m.diskRefusesCopy(c.follow.Final) { // the disks have filled while it waited
+		m.refuseFull(c)
+		return false, false
+	}
 	if c.follow != nil {
 		c.op = m.builder.Ops()
 		added = c.follow.AddTo(m.builder)

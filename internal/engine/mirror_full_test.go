@@ -57,9 +57,30 @@ func TestConsumersDoNotWaitForAFullMirror(t *testing.T) {
 		p.served(&api.Release{Handles: handles[1:2]})
 		p.served(&api.Delete{Handles: handles[2:]})
 	}
+	p.served(&api.ChangeFailed{Action: api.RedriveFailed})
 	p.served(&api.Clear{})
 	p.pass(35 * time.Second)
 	require.Zero(t, p.b.m.MessageCount(testShard), "the purge reaches the mirror while it is full")
+}
+
+func TestDueMessagesDoNotWaitForAFullMirror(t *testing.T) {
+	p := twoSites(t, api.SiteWait, nil)
+	const n = 2*recallMessages + 1
+	keys := api.PackedAttributes{}.WithKeys(api.MessageKeys{GroupID: "g"})
+	for part := range slices.Chunk(numbered(n), 256) {
+		send := &api.Send{Delay: 20 * time.Second, GroupedDelay: true}
+		for _, body := range part {
+			send.Bodies = append(send.Bodies, []byte(body))
+			send.Attributes = append(send.Attributes, keys)
+		}
+		p.served(send)
+		p.pass(10 * time.Millisecond)
+	}
+	p.b.wire.source = api.SiteWait
+	p.b.m.SetSpace(set.SpaceHard)
+	p.requireUnanswered(message("refused"))
+	p.pass(15 * time.Second)
+	require.EqualValues(t, n+1, p.a.m.b.Ready(testShard, p.a.now))
 }
 
 func TestOtherCallsWaitForAFullMirror(t *testing.T) {

@@ -86,7 +86,9 @@ func onlyConsumes(call api.Call) bool {
 	case *api.ChangeVisibility:
 		return !call.DeadLetter
 	case *api.ChangeFailed:
-		return call.Action == api.DeleteFailed || call.Action == api.DeleteWaiting
+		return call.Action != api.DeadLetterFailed
+	case *api.ChangeDelay:
+		return call.Due && len(call.Bodies) == 0
 	case *api.Replay:
 		return call.Cancel
 	case *api.ReplayPage:

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
@@ -13,6 +14,9 @@ const regroupRetry = 100
 
 // regrouping is the leader's state for a shard whose delayed messages must join their groups when they are due. The leader reads a
 // batch of them, proposes a ChangeDelay, and continues when that is applied. A next leader finds the remaining ones in the state.
+//
+// That stores the messages again, so it needs the room that a send needs. Without room, the leader releases their lanes
+// instead. Consumers then get the messages in the order of their due times, without priority, fair share or group limit.
 type regrouping struct {
 	next   alarm
 	busy   bool // messages are being read, their call is in flight, or it has failed
@@ -38,6 +42,10 @@ func (m *Machine) regroup(id api.ShardID) {
 	}
 	r.busy = true
 	spans := m.b.HeldDue(id, m.now, recallMessages)
+	if m.lacksRoomForSends(id) {
+		m.releaseLanes(id, r, spans)
+		return
+	}
 	read := m.recallMessages(id, &api.ReadForReport{Spans: spans})
 	propose := func(err error) {
 		if err != nil {
@@ -74,16 +82,44 @@ func (m *Machine) proposeRegroup(id api.ShardID, r *regrouping, first api.Span, 
 	if m.regroupings[id] != r { // the shard has left, or this replica no longer leads
 		return
 	}
-	call := &api.ChangeDelay{Due: true, Positions: []api.ShardPosition{{Lane: first.Lane, Seq: first.Seq}}}
-	if found := read.peek.details; len(found) > 0 && found[0].At.Lane == first.Lane {
-		call = call.At(found, read.Reply.Messages)
+	found := read.peek.details
+	if len(found) == 0 || found[0].At.Lane != first.Lane {
+		m.releaseLanes(id, r, []api.Span{first})
+		return
 	}
-	m.Submit(m.now, api.Request{Shard: id, Call: call}, func(result *Result, err error) {
-		if err == nil && result.Reply.Err != nil {
-			err = result.Reply.Err
-		}
-		m.endRegroup(id, r, err)
-	})
+	m.submitRegroup(id, r, (&api.ChangeDelay{Due: true}).At(found, read.Reply.Messages))
+}
+
+// releaseLanes lets receives take the messages of the spans' lanes from where they are. It proposes all lanes at once,
+// because each message may have a lane of its own.
+func (m *Machine) releaseLanes(id api.ShardID, r *regrouping, spans []api.Span) {
+	if m.diskTooFullFor(api.KindReceive) { // nobody could receive the messages, and the reserve is for deletes
+		m.endRegroup(id, r, api.ErrDiskFull)
+		return
+	}
+	var calls []*api.ChangeDelay
+	for _, p := range slices.CompactFunc(spans, func(a, b api.Span) bool { return a.Lane == b.Lane }) {
+		calls = append(calls, &api.ChangeDelay{Due: true, Positions: []api.ShardPosition{{Lane: p.Lane, Seq: p.Seq}}})
+	}
+	m.submitRegroup(id, r, calls...)
+}
+
+// submitRegroup submits the calls of a batch, and ends the batch when all have their results.
+func (m *Machine) submitRegroup(id api.ShardID, r *regrouping, calls ...*api.ChangeDelay) {
+	var failure error
+	left := len(calls)
+	for _, call := range calls {
+		m.Submit(m.now, api.Request{Shard: id, Call: call}, func(result *Result, err error) {
+			if err == nil && result.Reply.Err != nil {
+				err = result.Reply.Err
+			}
+			failure = cmp.Or(failure, err)
+			left--
+			if left == 0 {
+				m.endRegroup(id, r, failure)
+			}
+		})
+	}
 }
 
 func (m *Machine) endRegroup(id api.ShardID, r *regrouping, err error) {

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
 )
 
@@ -128,4 +129,43 @@ func TestAgeOfADelayedMessageCountsFromItsDueTime(t *testing.T) {
 	r.pass(20 * time.Minute)
 	r.pass(4 * time.Minute)
 	require.ElementsMatch(t, []string{"plain", "grouped"}, bodies(r.receive(10)))
+}
+
+func TestDueMessagesAreReleasedInPlaceOnAFullDisk(t *testing.T) {
+	for _, space := range []set.Space{set.SpaceSoft, set.SpaceHard, set.SpaceReserve} {
+		r := newestRig(t, func(a *api.ShardAttributes) { a.Groups.MaxInFlight = 1 })
+		want := numbered(10)
+		for i, body := range want {
+			r.sendKeyedLater(time.Duration(1+i/2)*time.Second, api.MessageKeys{GroupID: "g"}, body)
+		}
+		r.sendKeyedLater(time.Hour, api.MessageKeys{GroupID: "g"}, "later", "behind it")
+		r.m.SetSpace(space)
+		r.reads = nil
+		r.pass(time.Minute)
+		r.m.SetSpace(min(space, set.SpaceHard))
+		r.pass(time.Second)
+		require.Empty(t, r.reads, "no message is read for a copy")
+		got := r.receive(16)
+		require.Equal(t, want, bodies(got))
+		r.delete(api.HandlesOf(got)...)
+
+		r.m.SetSpace(set.SpaceOK)
+		r.pass(time.Hour)
+		require.Equal(t, []string{"later"}, bodies(r.receive(16)), "with room, the group's limit applies again")
+	}
+}
+
+func TestCopiesThatWaitForAnEntryStopAtTheSoftThreshold(t *testing.T) {
+	r := newestRig(t, nil)
+	id := r.sendKeyedLater(time.Hour, api.MessageKeys{GroupID: "g"}, "a")[0]
+	for _, change := range []api.ChangeDelay{{ID: id, Due: true}, {ID: id, Delay: time.Minute}} {
+		r.m.SetSpace(set.SpaceOK)
+		found := r.do(api.Request{Call: change.Lookup()})
+		page, err := api.ReadPayload[api.PeekResult](found.Payload)
+		require.NoError(t, err)
+		waiting, _ := r.submit(api.Request{Call: change.At(page.Messages, found.Messages)})
+		r.m.SetSpace(set.SpaceSoft)
+		r.settle()
+		require.Equal(t, api.ErrDiskFull, waiting.got.Reply.Err)
+	}
 }

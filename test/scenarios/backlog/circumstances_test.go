@@ -73,7 +73,7 @@ func (c *fullCluster) restartBesideFullNode(producers []producer) {
 	<-time.After(2 * time.Second) // for the node's next check of its disk
 	c.restartNode()
 	if c.failed > 0 {
-		require.Zero(c.T, c.evicted(), "failed messages were evicted, although most disks have space")
+		c.awaitFailed()
 	}
 }
 

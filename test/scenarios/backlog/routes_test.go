@@ -84,8 +84,32 @@ var routesToFullDisks = map[string]route{
 	"backlog beside failed messages": func(c *fullCluster, fill func(producer)) []string {
 		c.failMessages(20)
 		fill(c.queue("q", client.Settings{}, client.SendOptions{}, "q"))
-		c.evicted()
+		c.awaitFailed()
 		return []string{"q"}
+	},
+	"failed messages that are redriven": func(c *fullCluster, fill func(producer)) []string {
+		publish := c.topic("picky")
+		c.subscribePickyQueue()
+		fill(publish)
+		c.awaitAdvice(publish, "Repair its destination and redrive them")
+		require.NoError(c.T, c.sdk.Queue("picky").SetAttributes(c.ctx, client.Settings{MaxMsgSize: new(2 * bodySize)}))
+		<-time.After(2 * time.Second) // for the deliveries that began with the old limit
+		c.must(c.sdk.Topic("news").RedriveFailed(c.ctx, "picky", client.FailedOptions{}))
+		return []string{"picky"}
+	},
+	"failed messages that are deleted": func(c *fullCluster, fill func(producer)) []string {
+		publish := c.topic()
+		c.subscribePickyQueue()
+		fill(publish)
+		c.awaitAdvice(publish, "or give them up with a key of account first: cmq subscription delete-messages news picky")
+		c.must(c.sdk.Topic("news").DeleteFailed(c.ctx, "picky", client.FailedOptions{}))
+		return nil
+	},
+	"due messages with groups": func(c *fullCluster, fill func(producer)) []string {
+		return c.fillWithDelays(fill, client.SendOptions{GroupID: "shop"})
+	},
+	"due messages with a priority": func(c *fullCluster, fill func(producer)) []string {
+		return c.fillWithDelays(fill, client.SendOptions{Priority: client.PriorityLow})
 	},
 	"redrive": func(c *fullCluster, fill func(producer)) []string {
 		send := c.queueWithDeadLetters("redriven")
@@ -185,37 +209,71 @@ func (c *fullCluster) isBeyondHardThreshold(queue string) bool {
 	})
 }
 
-// failMessages creates the subscription "picky", whose queue rejects the n messages that it then publishes.
-func (c *fullCluster) failMessages(n int64) {
-	c.topic()
+// fillWithDelays fills the disks with messages of which five in eight become due at one time. The others stay, so
+// that the old files are not simply removed. A slow consumer causes snapshots while the messages become due.
+func (c *fullCluster) fillWithDelays(fill func(producer), o client.SendOptions) []string {
+	for _, id := range c.IDs() { // so that copies of the due messages would exceed the reserve
+		disk := c.Machine(id).Disk
+		disk.SetBudget(disk.Used() + c.freeBytes(id) + c.margin + 2*reserve)
+	}
+	due, sends := time.Now().Add(time.Minute), 0
+	o.Delay = 90 * 24 * time.Hour
+	late := c.queue("q", client.Settings{VisibilityTimeout: new(5 * time.Second)}, o)
+	soon := c.producing(func(body string) (string, error) {
+		o := o
+		o.Delay = max(time.Until(due).Round(time.Second), 0)
+		return c.sdk.Queue("q").SendWith(c.ctx, body, o)
+	}, "q")
+	fill(func() error {
+		sends++
+		if sends%8 < 3 && time.Now().Before(due) {
+			return late()
+		}
+		return soon()
+	})
+	wasBeyond := c.isBeyondHardThreshold("q")
+	<-time.After(time.Until(due))
+	for range 15 {
+		c.await("a due message is received", func() error {
+			_, err := c.sdk.Queue("q").Receive(c.ctx, time.Second)
+			require.NotErrorIs(c.T, err, client.ErrDiskFull)
+			return err
+		})
+		<-time.After(time.Second)
+		require.True(c.T, wasBeyond || !c.isBeyondHardThreshold("q"), "the due messages have filled the disks further")
+	}
+	return []string{"q"}
+}
+
+// subscribePickyQueue creates the subscription "picky", whose queue rejects all but small messages.
+func (c *fullCluster) subscribePickyQueue() {
 	c.must(c.sdk.CreateQueue(c.ctx, "picky", client.Settings{MaxMsgSize: new(1024)}))
 	c.must(c.sdk.Topic("news").Subscribe(c.ctx, "picky", client.Subscription{
 		Protocol: client.ToQueue, Endpoint: "picky", NotifyContentFormat: client.FormatSNSRaw,
 	}))
+}
+
+// failMessages publishes n messages that the subscription "picky" gives up.
+func (c *fullCluster) failMessages(n int64) {
+	c.topic()
+	c.subscribePickyQueue()
 	for range n {
 		c.must(c.sdk.Topic("news").Publish(c.ctx, strings.Repeat("x", 2048), client.PublishOptions{}))
 	}
 	c.failed = n
-	require.Zero(c.T, c.evicted())
+	c.awaitFailed()
 }
 
-// evicted waits until each message of failMessages is either kept as failed or counted as lost, and returns that count.
-func (c *fullCluster) evicted() (lost int64) {
+// awaitFailed waits until the subscription keeps all messages of failMessages as failed messages.
+func (c *fullCluster) awaitFailed() {
 	c.T.Helper()
-	c.await("failed messages are kept or counted", func() error {
+	c.await("failed messages are kept", func() error {
 		picky, err := c.sdk.Topic("news").Subscription(c.ctx, "picky")
-		if err != nil {
-			return err
+		if err == nil && picky.FailedMessages != c.failed {
+			return fmt.Errorf("%d of %d are kept; discards: %+v", picky.FailedMessages, c.failed, picky.Discards)
 		}
-		if picky.Discards != nil {
-			lost = picky.Discards.Lost
-		}
-		if picky.FailedMessages+lost != c.failed {
-			return fmt.Errorf("%d are kept and %d lost, of %d", picky.FailedMessages, lost, c.failed)
-		}
-		return nil
+		return err
 	})
-	return lost
 }
 
 // Other files take every byte that becomes free, and a consumer never deletes. Its receives go on in the space that the log
