@@ -83,6 +83,9 @@ func (a *actor) receiveRedriven(then func()) {
 func (a *actor) checkNoneMissing(then func()) {
 	a.askUntilAnswered(&api.Status{}, func(reply *api.Reply) {
 		status, _ := api.ReadPayload[api.PushStatus](reply.Payload)
+		if n := status.Discards.Counts.Sum(api.Removal.IsFailure); n > 0 {
+			a.w.violation("failed messages", "%s: %d messages were discarded because they had failed", a.q.name, n)
+		}
 		missing := -reply.Status.Inactive // a receive whose answer was lost has locked these
 		for _, m := range a.q.push.givenUp {
 			if m.kept && !m.delivered {

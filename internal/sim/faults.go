@@ -365,6 +365,10 @@ func (f *fault) syncError() {
 }
 
 func (f *fault) fullDisk() {
+	filled := f.maybeFillSite()
+	if filled {
+		return
+	}
 	n, room, d := f.node(), f.rng.Int64N(64<<10), f.rng.between(200*time.Millisecond, 2*time.Second)
 	f.logf("node %d has %d bytes left for %v", n.id, room, d)
 	n.fillDisk(room)

@@ -12,3 +12,27 @@ func TestOthersServeBesideAFullDisk(t *testing.T) {
 		simulate(t, Config{Seed: 900_000 + seed, Steps: 2000, Mode: Liveness, Faults: []string{"fulldisk"}})
 	}
 }
+
+// The test chooses the seeds whose pushes fail early, until enough of them have filled all disks of a site.
+func TestFailedMessagesSurviveFullDisks(t *testing.T) {
+	faults := []string{"fulldisk", "crash", "powercut", "transfer", "switch", "force", relocationGroup}
+	wanted, reached, runs := tier.Size(2, 20), 0, 0
+	for seed := uint64(1); seed < 10_000 && reached < wanted; seed++ {
+		fills := newStream(seed, "fault fulldisk").chance(50)
+		if !fills || !givesUpEarly(seed) || !newStream(seed, "pushes").chance(35) {
+			continue
+		}
+		cfg := Config{Seed: seed, Sites: runs%3 == 1, Steps: 2 * DefaultSteps, Faults: faults}
+		runs++
+		r := Run(cfg)
+		for _, v := range r.Violations {
+			t.Errorf("seed %d, two sites %t: %s", seed, cfg.Sites, v)
+		}
+		if r.Hits["all disks of a site filled"] > 0 && r.Hits["failed messages redriven"] > 0 {
+			reached++
+		}
+	}
+	if reached < wanted {
+		t.Errorf("only %d runs had failed messages and full disks", reached)
+	}
+}

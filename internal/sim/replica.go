@@ -153,6 +153,9 @@ type machine struct {
 
 	imbalance map[api.ShardID]int64    // since the replica last began to lead; see checkConservation
 	listed    map[api.ShardID]api.Load // likewise; see checkChangedLoads
+
+	leads bool
+	space set.Space // as last passed to SetSpace
 }
 
 // A method of the wrapper hides the engine's, so one with another signature would remove an optional interface.
@@ -174,6 +177,7 @@ func (m *machine) Apply(index, term uint64, data []byte) {
 	m.Machine.Apply(index, term, m.p.corruptEntry(data))
 	m.p.node.w.pair.stampHeldReplies(m.p)
 	m.p.node.w.oracle.checkApplied(m.p, index, term, data)
+	m.noteFullSet()
 	m.checkConservation(index)
 	m.checkChangedLoads(index)
 }
@@ -198,6 +202,7 @@ func (m *machine) SetPeerPressure(pressure set.Pressure, budget int64) {
 // Lead implements set.Machine.
 func (m *machine) Lead(term uint64) {
 	m.p.node.w.oracle.checkLeader(m.p, term)
+	m.leads = true
 	m.Machine.Lead(term)
 	m.imbalance, m.listed = make(map[api.ShardID]int64), make(map[api.ShardID]api.Load)
 }

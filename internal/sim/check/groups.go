@@ -72,6 +72,9 @@ func (c *checker) deliveriesByGroup() (ids []groupID, byGroup map[groupID][]grou
 			if s == nil || (!policy.fifo && (policy.maxInFlight == 0 || s.keys.GroupID == "")) || c.uncertain(m.id) {
 				continue
 			}
+			if !policy.fifo && c.exempt(c.mayBeDueOnFullDisk(s, d), "a message may have become due on a full disk") {
+				continue
+			}
 			id := groupID{queue: d.op.Queue, group: s.keys.GroupID}
 			if !policy.fifo {
 				id.priority = s.keys.Priority
@@ -83,6 +86,12 @@ func (c *checker) deliveriesByGroup() (ids []groupID, byGroup map[groupID][]grou
 		}
 	}
 	return ids, byGroup
+}
+
+// mayBeDueOnFullDisk reports whether a delayed message may have had no room to join its group before this delivery.
+func (c *checker) mayBeDueOnFullDisk(s *sentBody, d *delivery) bool {
+	i, _ := slices.BinarySearch(c.h.FullAt, s.op.Call)
+	return s.delay > 0 && i < len(c.h.FullAt) && c.h.FullAt[i] <= d.op.Return
 }
 
 // groupPolicy is what all settings of a queue guarantee about its groups.

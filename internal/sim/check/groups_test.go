@@ -1,6 +1,7 @@
 package check
 
 import (
+	"testing"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -266,5 +267,21 @@ func goodDeduplications() []goodHistory {
 			st.receive(30*ms, first, 0, 1)
 			st.sendWithID(5*time.Second, "x", "c", first)
 		}),
+	}
+}
+
+func TestOnlyDelayedMessagesOnAFullDiskExceedTheLimitOfTheirGroup(t *testing.T) {
+	for _, row := range []struct {
+		delay, fullAt time.Duration
+		violation     bool
+	}{{5 * ms, 25 * ms, false}, {0, 25 * ms, true}, {5 * ms, 10 * ms, true}, {5 * ms, 90 * ms, true}} {
+		st := newBuilder(limited)
+		send := st.sendTo(20*ms, "g", "a", "b", "c")
+		send.Delay = row.delay
+		st.receiveAll(50*ms, send, 1)
+		st.FullAt = []time.Duration{row.fullAt}
+		if violates(st, "G3") != row.violation {
+			t.Errorf("%+v: the checker disagrees", row)
+		}
 	}
 }

@@ -228,6 +228,9 @@ type History struct {
 	// FailoverUndone, unless it is 0, is when a site may have taken over without the changes of an earlier failover.
 	// Its handles may then be lower than earlier ones, but must not repeat them.
 	FailoverUndone time.Duration
+	// FullAt lists, in ascending order, times at which some set refused sends for lack of disk space. It has the start
+	// and the end of each such period, and the times at which the set applied an entry.
+	FullAt []time.Duration
 }
 
 // Invoke adds an operation that is about to start, and assigns its ID.

@@ -8,10 +8,11 @@ import (
 	"github.com/opencmq/cmq/client"
 )
 
-// longApplications need much time or data, so only incidents use them.
+// longApplications need much time or data, so only some episodes use them.
 var longApplications = map[string]func(*app){
 	"slow-endpoint": (*app).slowEndpoint, "attachments": (*app).attachments, "long-term": (*app).longTerm,
 	"busy-topic": (*app).busyTopic, "busy-sns-topic": (*app).busySNSTopic,
+	"failing-pushes": (*app).failingPushes,
 }
 
 func application(name string) func(*app) {

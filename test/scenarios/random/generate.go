@@ -23,6 +23,7 @@ var backlogEpisodes = [2 * fullDiskEvery]func(*generator){
 	19: (*generator).fullDiskAtLinkedSite, // costs as much as four other runs, so it is not among the default seeds
 	7:  (*generator).memoryShortage, 23: (*generator).memoryShortage,
 	11: (*generator).fullDiskUntilMerge, 27: (*generator).fullDiskUntilMerge,
+	29: (*generator).failingPushesOnFullDisks,
 }
 
 func generate(seed uint64) script {
