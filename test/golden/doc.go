@@ -48,7 +48,7 @@
 //	full-site-killed   0.9.0  two sites after a forced failover to a full one, which has released fork messages
 //	defaults-killed    only 0.9.0: paused backlogs, failed messages, subscriptions with settings that have no effect,
 //	                          and objects that depend on that release's defaults
-//	level10-killed     0.10.0 recorded pauses and failures
+//	level10-killed     0.10.0 recorded pauses and failures, and retries that fair share ignores
 //
 // Before a release, each gate of its level that changes stored data needs a scene. Then make freeze runs this command,
 // which builds the release from its commit with the Go version of its go.mod, writes testdata/RELEASE, and opens all

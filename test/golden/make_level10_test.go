@@ -2,12 +2,36 @@
 
 package golden
 
+import (
+	"time"
+
+	"github.com/opencmq/cmq/client"
+)
+
 // level10 runs one server with everything that level 10 stores on a single node without shortages, and kills it.
 func (m *maker) level10() {
 	f := m.singleServer("")
 	m.playParts(f, func() {
 		f.pausedBacklogs() // their shards record the pauses
 		f.failedMessages() // and this one the failures
+		f.waitingRetries()
 	})
 	m.killSingleServer(f)
+}
+
+// waitingRetries leaves a queue in which a group's waiting retry does not count for its fair share.
+func (f *features) waitingRetries() {
+	queue := f.createQueue("retrying", client.Settings{RetryDelay: new(time.Hour), MaxRetryDelay: new(time.Hour)})
+	q := f.c.Queue(queue)
+	for _, text := range []string{"fails", "succeeds", "waits"} {
+		f.sendWith(queue, text, client.SendOptions{GroupID: "g"})
+	}
+	failed, err := q.Receive(f.ctx, 0)
+	f.ok(err)
+	f.ok(q.ChangeVisibility(f.ctx, failed.Handle, 0))
+	next, err := q.Receive(f.ctx, 0) // this receive marks the retry
+	f.ok(err)
+	f.ok(q.Delete(f.ctx, next.Handle))
+	f.add(queueQuery("GetQueueAttributes", queue), `"activeMsgNum":1`, `"inactiveMsgNum":1`)
+	f.useReceive(queue, nil, "waits")
 }
