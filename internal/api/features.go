@@ -26,9 +26,5 @@ const FeatureRecordedAges = SharedLevel(Level10)
 // FeaturePauseMetrics: MetricPaused exists, and every leader reports MetricExpiresIn.
 const FeaturePauseMetrics = ClusterLevel(Level10)
 
-const (
-	// FeatureFairness gates Schedule.Fairness, and with it the flag of an excused retry in a shard's snapshot.
-	FeatureFairness = SharedLevel(Level10)
-	// FeatureFairnessInSet is the level that a set needs before its leader logs Schedule.Fairness.
-	FeatureFairnessInSet = SetLevel(FeatureFairness)
-)
+// FeatureFairness: Schedule.Fairness, and the flag of an excused retry in a shard's snapshot.
+const FeatureFairness = SharedLevel(Level10)

@@ -32,7 +32,7 @@ func TestFairnessBeginsWhenTheSetAndBothSitesHaveItsLevel(t *testing.T) {
 		shared := api.FeatureFairness - 1
 		r.m.cfg.SharedLevel = func() api.SharedLevel { return shared }
 		raises := map[bool]func(){
-			true:  func() { r.do(api.Request{Call: &api.RaiseLevel{Level: api.FeatureFairnessInSet}}) },
+			true:  func() { r.do(api.Request{Call: &api.RaiseLevel{Level: api.SetLevel(api.FeatureFairness)}}) },
 			false: func() { shared = api.FeatureFairness },
 		}
 		r.open(withRetryDelay)

@@ -232,12 +232,6 @@ func (m *Machine) inward(req api.Request) api.Call {
 	return req.WithHandles(m.handles).Call
 }
 
-// mayLogFairness reports whether the replicas of the set and the other site all know api.Schedule.Fairness.
-func (m *Machine) mayLogFairness() bool {
-	atBothSites := m.cfg.SharedLevel == nil || m.cfg.SharedLevel() >= api.FeatureFairness
-	return atBothSites && m.b.Level() >= api.FeatureFairnessInSet
-}
-
 // toLogCommand returns the command to log for a call, or a refusal. later means that nothing is logged now: the call waits for
 // references or a fold, or it is a fold that has become obsolete.
 func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api.Error, later bool) {
@@ -255,7 +249,7 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 			call = new(*call)
 			call.ReturnedFirst = true
 		}
-		if fairness := m.b.Fairness(s.id); fairness != 0 && m.mayLogFairness() {
+		if fairness := m.b.Fairness(s.id); fairness != 0 && m.sharedLevel() >= api.FeatureFairness {
 			call = new(*call)
 			call.Schedule.Fairness = fairness
 		}

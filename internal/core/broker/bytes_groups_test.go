@@ -67,13 +67,13 @@ func TestBytesOfWaitingDeadLetters(t *testing.T) {
 }
 
 func TestBytesOfExcusedRetries(t *testing.T) {
-	r := newGroupRigAt(t, api.FeatureFairnessInSet, withLongBackoff)
+	r := newGroupRigAt(t, api.SetLevel(api.FeatureFairness), withLongBackoff)
 	r.send("g", "waits", "locked")
 	r.receive(fairReceive(api.QueueFairness, 1))
 	r.relock("waits", 0)
 	r.receive(fairReceive(api.QueueFairness, 1))
 	snapshot := r.b.shards[groupShard].AppendSnapshot(nil)
-	golden.Bytes(t, "shard with an excused retry", api.FeatureFairnessInSet, snapshot)
+	golden.Bytes(t, "shard with an excused retry", api.SetLevel(api.FeatureFairness), snapshot)
 }
 
 // randomStep sends a message with keys, or receives messages and deletes or releases some of them.

@@ -59,8 +59,8 @@ func TestBytesOfFairness(t *testing.T) {
 	for _, fairness := range []api.Fairness{api.QueueFairness, api.SubscriptionFairness} {
 		ops = append(ops, Op{Shard: 1, Call: &api.Receive{Max: 2, Schedule: api.Schedule{Fairness: fairness}}})
 	}
-	batch := encodeAt(api.FeatureFairnessInSet, ops...)
-	golden.Bytes(t, "batch with the rules of fair share", version+api.FeatureFairnessInSet, batch)
+	batch := encodeAt(api.SetLevel(api.FeatureFairness), ops...)
+	golden.Bytes(t, "batch with the rules of fair share", version+api.SetLevel(api.FeatureFairness), batch)
 }
 
 func TestBytesOfKeptDeadLetters(t *testing.T) {
