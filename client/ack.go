@@ -150,7 +150,7 @@ func (c *Consumer) settleBatch(some []*delivery) (later []*delivery) {
 	}
 	for delay, some := range retries {
 		c.try("give back", some, func(ctx context.Context, handles []string) error {
-			return c.q.BatchChangeVisibility(ctx, handles, delay)
+			return c.q.BatchRetry(ctx, handles, delay)
 		})
 	}
 	return later

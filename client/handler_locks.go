@@ -22,6 +22,7 @@ func (q *Queue) BatchHold(ctx context.Context, handles []string, d time.Duration
 }
 
 // BatchReportFailure adds the first 256 bytes of a handler's error to the traces of messages in flight. It changes no lock.
+// As after BatchRetry, the messages no longer count against the fair share of their groups.
 //
 // It needs an HTTP endpoint. Other services reject it.
 func (q *Queue) BatchReportFailure(ctx context.Context, handles []string, why string) error {

@@ -20,6 +20,7 @@ type carrier interface {
 	delete(ctx context.Context, queue, handle string) error
 	batchDelete(ctx context.Context, queue string, handles []string) error
 	changeVisibility(ctx context.Context, queue string, handles []string, d time.Duration) error
+	retry(ctx context.Context, queue string, handles []string, d time.Duration) error
 	release(ctx context.Context, queue string, handles []string) error
 	deadLetter(ctx context.Context, queue string, handles []string, why string) error
 	publish(ctx context.Context, topic, body string, o *PublishOptions, with *sendOptions) (string, error)
@@ -135,6 +136,11 @@ func (h httpCarrier) batchDelete(ctx context.Context, queue string, handles []st
 
 func (h httpCarrier) changeVisibility(ctx context.Context, queue string, handles []string, d time.Duration) error {
 	return h.changeLocks(ctx, []Param{{"queueName", queue}, {"visibilityTimeout", seconds(d)}}, handles)
+}
+
+func (h httpCarrier) retry(ctx context.Context, queue string, handles []string, d time.Duration) error {
+	params := []Param{{"queueName", queue}, {"visibilityTimeout", seconds(d)}, {"retry", "true"}}
+	return h.changeLocks(ctx, params, handles)
 }
 
 // release undoes receives. A service that does not know "uncounted" treats it as a change of visibility to 0, and counts the

@@ -140,6 +140,15 @@ func (q *Queue) BatchChangeVisibility(ctx context.Context, handles []string, d t
 	return err
 }
 
+// BatchRetry is BatchChangeVisibility for messages whose processing has failed, and that are to be delivered again
+// after d. While they wait, they do not count against the fair share of their groups.
+func (q *Queue) BatchRetry(ctx context.Context, handles []string, d time.Duration) error {
+	ctx, op := q.begin(ctx, OpSettle, len(handles))
+	err := q.inChunks(handles, func(some []string) error { return q.c.carrier.retry(ctx, q.name, some, d) })
+	op.end(ctx, err)
+	return err
+}
+
 // Release returns a message that the caller has not processed. The message can be received again at once, and this delivery does not
 // count for the dead-letter policy. ErrHandleInvalid means that the lock had already expired.
 //

@@ -519,6 +519,13 @@ func (t *tcpCarrier) changeVisibility(ctx context.Context, queue string, handles
 	return t.changeLocks(ctx, call, handles)
 }
 
+func (t *tcpCarrier) retry(ctx context.Context, queue string, handles []string, d time.Duration) error {
+	call := t.call(wire.ChangeVisibility, queue)
+	call.Request.Lock = wholeSeconds(d)
+	call.Request.Retry = true
+	return t.changeLocks(ctx, call, handles)
+}
+
 // release undoes receives. A service that does not know the field Uncounted treats it as a change of visibility to 0, and counts the
 // receives.
 func (t *tcpCarrier) release(ctx context.Context, queue string, handles []string) error {

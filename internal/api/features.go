@@ -26,5 +26,5 @@ const FeatureRecordedAges = SharedLevel(Level10)
 // FeaturePauseMetrics: MetricPaused exists, and every leader reports MetricExpiresIn.
 const FeaturePauseMetrics = ClusterLevel(Level10)
 
-// FeatureFairness: Schedule.Fairness, and the flag of an excused retry in a shard's snapshot.
+// FeatureFairness: Schedule.Fairness, ChangeVisibility.Retry, and the flag of an excused retry in a shard's snapshot.
 const FeatureFairness = SharedLevel(Level10)

@@ -188,6 +188,10 @@ type ChangeVisibility struct {
 
 	// Failure, unless it is empty, is a handler's error for the traces of the messages. The call then changes no lock.
 	Failure string
+
+	// Retry says that the consumer has finished with the messages, so their locks only postpone a retry. Fair share
+	// ignores them until a lock is changed again. Below FeatureFairness the router drops the flag.
+	Retry bool
 }
 
 // MaxFailure is the maximum length of ChangeVisibility.Failure in bytes. One trace can have thousands of these texts.

@@ -156,6 +156,7 @@ func TaggedFields(t *Tags, call Call) {
 			t.Form.Text(&c.Failure)
 		}
 		t.Flag(8, TagOnly, &c.Uncounted)
+		t.Flag(9, FeatureFairness, &c.Retry)
 	case *Publish: // the log has the headers under tag 1
 		t.Flag(2, TagOrVariant, &c.AllowUnmatched)
 		t.Flag(3, TagOrVariant, &c.AllowNoSubscription)

@@ -74,6 +74,12 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 	if !c.req.Call.Kind().ForClients() || !api.WellFormed(c.req.Call) {
 		return shard, api.ErrParameters
 	}
+	change, isChange := c.req.Call.(*api.ChangeVisibility)
+	if isChange && change.Retry && c.r.SharedLevel() < api.FeatureFairness { // consumers set it at every level
+		change = new(*change)
+		change.Retry = false
+		c.req.Call = change
+	}
 	if c.r.SharedLevel() < api.RequiredLevel(c.req.Call) {
 		return shard, api.ErrUpgradePending
 	}

@@ -36,7 +36,7 @@ var notFilled = []string{
 	"OpenShard.SkipTransfers", "SetShard.SkipTransfers", "DeadLetterNow.InOrder", "ChangeMessage.InOrder", // only in the log
 	"Clear.KeepLeaving", "ChangeMessage.NoExpiry", // likewise
 	"ChangeVisibility.Pin", "ChangeVisibility.UnlessPinned", "ChangeVisibility.Failure", "ChangeVisibility.Uncounted",
-	"Delete.AnyDelivery", "Subscriber.DuplicateOf", // encoded as in the log
+	"ChangeVisibility.Retry", "Delete.AnyDelivery", "Subscriber.DuplicateOf", // encoded as in the log
 	"Rewind.ID", "Rewind.Copies", "Rewind.At", "Rewind.AnyTime", // TestBytesOfRewinds in package command has them
 	"Handover.FromShard", "Handover.FromLane", // TestLaterPageOfLaneEndsArrives has them
 	"ListLoads.Specs", "AgentHeartbeat.Level", // optional JSON members

@@ -202,7 +202,13 @@ func (a *actor) setVisibility(h api.Handle, id api.MsgID) {
 		a.w.stats.hit("messages given up")
 	} else {
 		receipts, requireLock := a.receiptsFor(op)
-		call = &api.ChangeVisibility{Handles: op.Handles, Lock: lock, Receipts: receipts, RequireLock: requireLock}
+		retry := h%2 == 0 && a.w.sharedLevel() >= api.FeatureFairness // below that level a router drops the flag
+		if retry {
+			a.w.stats.hit("retries postponed")
+		}
+		call = &api.ChangeVisibility{
+			Handles: op.Handles, Lock: lock, Receipts: receipts, RequireLock: requireLock, Retry: retry,
+		}
 	}
 	k := a.ask(call, time.Second, func(ans answer) {
 		a.recordDone(op, ans)

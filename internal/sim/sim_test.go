@@ -80,7 +80,7 @@ func neverHappened(sum *Summary) (names []string) {
 		"relocations: retire by retiring", "ordinals used again", "shards back in a set", "changes beside a relocation", "polls overtaken by a relocation",
 		"watches answered", "late steps", "steps of deposed carriers",
 		"messages changed by id", "queues paused",
-		"receives with a share for messages without a group",
+		"receives with a share for messages without a group", "retries postponed",
 		"delays changed", "shards with shared lanes", "queues sharded by key", "waiting polls examined", "receives repeated with the same handles",
 		"deduplication ids repeated after an unknown outcome", "deduplication ids repeated at a topic", "sends refused by a full table of deduplication ids",
 	) {

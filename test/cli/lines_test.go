@@ -166,6 +166,7 @@ func TestLocksOfAWorkerInTheShell(t *testing.T) {
 		require.Contains(t, out, "1")
 		require.Equal(t, want, f.last.Get("visibilityTimeout"), line)
 		require.Equal(t, args[len(args)-1] == "--uncounted", f.last.Has("uncounted"), line)
+		require.Equal(t, args[0] == "release" && !f.last.Has("uncounted"), f.last.Has("retry"), line)
 	}
 	code, _, errs = call(t, url, "", "extend", "q", "other", "--for", "1m")
 	require.Equal(t, exit.Failure, code)

@@ -69,7 +69,7 @@ BatchDeleteMessage queueName=q receiptHandle.1=H
 BatchDeleteMessage queueName=q receiptHandle.1=wrong
 ChangeMessageVisibility queueName=q receiptHandle=H visibilityTimeout=1
 ChangeMessageVisibility queueName=q receiptHandle=H visibilityTimeout=0 uncounted=1
-ChangeMessageVisibility queueName=q receiptHandle=H visibilityTimeout=1 renewal=1 hold=1
+ChangeMessageVisibility queueName=q receiptHandle=H visibilityTimeout=1 renewal=1 hold=1 retry=1
 ChangeMessageVisibility queueName=q receiptHandle=H handlerError=x
 BatchChangeMessageVisibility queueName=q receiptHandle.1=H visibilityTimeout=1
 BatchChangeMessageVisibility queueName=q receiptHandle.1=wrong visibilityTimeout=1

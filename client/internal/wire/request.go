@@ -28,6 +28,7 @@ type Request struct {
 	Handles     []uint64   // BatchDelete, ChangeVisibility, DeadLetter
 	Reason      string     // DeadLetter: the consumer's error text
 	Uncounted   bool       // ChangeVisibility with Lock 0: the receives are undone
+	Retry       bool       // ChangeVisibility: the locks only postpone retries
 	Waiting     int64      // StopWaiting: seqno of the receive
 	Session     Session    // Send, BatchSend: zero: none. OpenSession: its ID
 	Decisions   []Decision
@@ -160,6 +161,9 @@ func (e *encoder) body(r *Request) {
 		e.number(3, uint64(r.Lock))
 		if r.Uncounted {
 			e.number(4, 1)
+		}
+		if r.Retry {
+			e.number(5, 1)
 		}
 	case DeadLetter:
 		e.numbers(2, r.Handles)

@@ -96,7 +96,7 @@ func (d *dispatcher) release(messages []message) {
 
 func (d *dispatcher) retry(messages []message, delay time.Duration) {
 	d.settle("given a retry delay", handlesOf(messages), func(ctx context.Context, handles []string) error {
-		return d.q.BatchChangeVisibility(ctx, handles, delay)
+		return d.q.BatchRetry(ctx, handles, delay)
 	})
 }
 

@@ -26,6 +26,7 @@ type tenantLock struct {
 	tenant string
 	handle api.Handle
 	end    int64
+	retry  bool // the consumer has finished with the message
 }
 
 func TestFairnessAgainstModel(t *testing.T) {
@@ -51,7 +52,7 @@ func TestFairnessAgainstModel(t *testing.T) {
 func (m *fairnessModel) rank(tenant string) int {
 	rank := m.turns[tenant]
 	for _, l := range m.locks {
-		if l.tenant == tenant {
+		if l.tenant == tenant && !l.retry {
 			rank += 16
 		}
 	}
@@ -75,11 +76,12 @@ func (m *fairnessModel) receive() {
 		require.LessOrEqual(m.t, m.inGroup, 4)
 		m.turn++
 		m.turns[tenant] = m.turn
-		m.locks = append(m.locks, &tenantLock{tenant, m.out.Results[0].Deliveries[i].Handle, m.now + 1000})
+		handle := m.out.Results[0].Deliveries[i].Handle
+		m.locks = append(m.locks, &tenantLock{tenant: tenant, handle: handle, end: m.now + 1000})
 	}
 }
 
-// finish deletes or releases a message, or changes its lock.
+// finish deletes or releases a message, reports its failure, or changes its lock.
 func (m *fairnessModel) finish() {
 	if len(m.locks) == 0 {
 		return
@@ -87,11 +89,21 @@ func (m *fairnessModel) finish() {
 	l := m.locks[rapid.IntRange(0, len(m.locks)-1).Draw(m.t, "lock")]
 	handles := []api.Handle{l.handle}
 	lock := rapid.SampledFrom([]int64{0, 500, 1000, 3000}).Draw(m.t, "new lock")
-	var call api.Call = &api.ChangeVisibility{Handles: handles, Lock: time.Duration(lock) * time.Millisecond}
-	l.end = m.now + lock
-	if how := rapid.IntRange(0, 3).Draw(m.t, "how"); how < 2 {
-		call = []api.Call{&api.Delete{Handles: handles}, &api.Release{Handles: handles}}[how]
+	var call api.Call
+	switch rapid.IntRange(0, 4).Draw(m.t, "how") {
+	case 0:
+		call = &api.Delete{Handles: handles}
 		l.end = m.now
+	case 1:
+		call = &api.Release{Handles: handles}
+		l.end = m.now
+	case 2:
+		call = &api.ChangeVisibility{Handles: handles, Failure: "failed", Retry: true}
+		l.retry = true
+	default:
+		l.retry = rapid.Bool().Draw(m.t, "retry")
+		call = &api.ChangeVisibility{Handles: handles, Lock: time.Duration(lock) * time.Millisecond, Retry: l.retry}
+		l.end = m.now + lock
 	}
 	require.Nil(m.t, m.do(call).Errors[0])
 }

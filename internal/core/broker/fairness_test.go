@@ -104,6 +104,36 @@ func TestFailingGroupsDoNotReachTheLimitOfTheQueue(t *testing.T) {
 	require.Less(t, r.consume(api.QueueFairness, 2000)["fails"], 200)
 }
 
+func TestPostponedRetriesDoNotReachTheLimitOfTheQueue(t *testing.T) {
+	r := newGroupRig(t, func(a *api.ShardAttributes) { a.MaxInFlight = 200 })
+	r.backlog(api.MessageKeys{GroupID: "failing"}, "fails", 500)
+	r.backlog(api.MessageKeys{GroupID: "healthy"}, "healthy", 1000)
+	failures := 0
+	for range 1000 {
+		names := r.receive(fairReceive(api.QueueFairness, 1))
+		require.Len(t, names, 1)
+		if names[0] == "healthy" {
+			r.delete(names...)
+			continue
+		}
+		failures++
+		r.do(&api.ChangeVisibility{Handles: []api.Handle{r.handles["fails"]}, Lock: time.Hour, Retry: true})
+	}
+	require.InDelta(t, 105, failures, 5, "half of the limit is excused")
+}
+
+func TestRetryFlagChangesNothingInAFIFOQueue(t *testing.T) {
+	snapshot := func(retry bool) []byte {
+		r := newGroupRig(t, func(a *api.ShardAttributes) { a.Groups.FIFO = true })
+		r.send("g", "fails")
+		r.receive(&api.Receive{Max: 1})
+		change := &api.ChangeVisibility{Handles: []api.Handle{r.handles["fails"]}, Lock: time.Hour, Retry: retry}
+		require.Nil(t, r.do(change).Errors[0])
+		return r.b.shards[groupShard].AppendSnapshot(nil)
+	}
+	require.Equal(t, snapshot(false), snapshot(true))
+}
+
 func TestWaitingRetriesHoldAFailingTenantBackInASubscription(t *testing.T) {
 	for name, keys := range kindsOfTenant {
 		t.Run(name, func(t *testing.T) {

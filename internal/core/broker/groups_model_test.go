@@ -115,7 +115,7 @@ func drawFairness(t *rapid.T) api.Fairness {
 }
 
 // addKeys gives keys to the messages of a call. A receive gets rules of fair share and, by the rules of SQS, an
-// attempt id.
+// attempt id. A change of a lock may become a retry.
 func addKeys(t *rapid.T, call api.Call) {
 	var headers *[]api.PackedAttributes
 	switch c := call.(type) {
@@ -127,6 +127,9 @@ func addKeys(t *rapid.T, call api.Call) {
 		headers = &c.Attributes
 	case *api.Spread:
 		headers = &c.Attributes
+	case *api.ChangeVisibility:
+		c.Retry = rapid.Bool().Draw(t, "retry")
+		return
 	case *api.Receive:
 		c.Schedule.Fairness = drawFairness(t)
 		if c.AllowNoLock {
@@ -392,6 +395,7 @@ func (m *groupModel) finish() {
 	calls := []api.Call{
 		&api.Delete{Handles: handles}, &api.Delete{Handles: handles}, &api.Release{Handles: handles},
 		&api.ChangeVisibility{Handles: handles}, &api.ChangeVisibility{Handles: handles, Lock: 2 * time.Second},
+		&api.ChangeVisibility{Handles: handles, Lock: 2 * time.Second, Retry: true},
 	}
 	call := calls[rapid.IntRange(0, len(calls)-1).Draw(m.T, "how")]
 	if err := m.apply(call).Errors[0]; x.lockEnd <= m.now {

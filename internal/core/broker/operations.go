@@ -99,6 +99,9 @@ func (b *Broker) applyToHandles(s *shard, call api.Call, r *Result, out *Output)
 			err = s.GiveUp(h, c.Reason, c.InOrder)
 		case *api.ChangeVisibility:
 			err = b.changeVisibility(s, c, claim(h, c.Receipts, i, c.RequireLock))
+			if c.Retry && err == nil && s.sub == nil {
+				s.Excuse(h)
+			}
 		}
 		out.errors = append(out.errors, err)
 	}

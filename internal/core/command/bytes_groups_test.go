@@ -63,6 +63,12 @@ func TestBytesOfFairness(t *testing.T) {
 	golden.Bytes(t, "batch with the rules of fair share", version+api.SetLevel(api.FeatureFairness), batch)
 }
 
+func TestBytesOfPostponedRetry(t *testing.T) {
+	const level = api.SetLevel(api.FeatureFairness)
+	change := &api.ChangeVisibility{Handles: []api.Handle{7}, Lock: 1e9, Retry: true}
+	golden.Bytes(t, "batch with a postponed retry", version+level, encodeAt(level, Op{Shard: 1, Call: change}))
+}
+
 func TestBytesOfKeptDeadLetters(t *testing.T) {
 	calls := []api.Call{
 		&api.Clear{KeepLeaving: true}, &api.Clear{},

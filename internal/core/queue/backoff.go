@@ -32,7 +32,7 @@ func (s *Shard) MarkRetry(h api.Handle, wait int64) {
 
 // moveLockEnd changes the end of a flight's lock, and returns the flight.
 func (s *Shard) moveLockEnd(counter uint64, lockEnd int64) *flight {
-	if s.flights.get(counter).isExcused() { // a consumer has locked it again, with its receipt
+	if s.flights.get(counter).isExcused() { // a consumer is at work on it again
 		s.setExcused(counter, false)
 	}
 	s.flights.move(counter, until(lockEnd, s.flights.get(counter).pauseTime()))

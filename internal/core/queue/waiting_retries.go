@@ -10,6 +10,9 @@ import (
 // replicas. So a receive with api.QueueFairness gives the flag excused to flights whose lock has ended, in the order of
 // (end of the lock, counter). The ranks depend only on these flags, which are in the snapshot.
 //
+// A consumer can also postpone a retry with the lock itself. If it says so (api.ChangeVisibility.Retry), the flight
+// gets the flag at once. Every change of a lock clears the flag.
+//
 // At most half of MaxInFlight is excused. Further retries count, and hold their group back. Otherwise one group whose
 // messages all fail could reach MaxInFlight, which stops the whole queue.
 
@@ -24,7 +27,7 @@ func (s *Shard) excuseWaitingRetries(n int) {
 		return
 	}
 	before := t.excused
-	limit := min(before+n, s.attributes.Value().MaxInFlight/2)
+	limit := min(before+n, s.maxExcused())
 	for t.excused < limit {
 		counter, found := t.nextInPause(s.now)
 		if !found {
@@ -36,6 +39,18 @@ func (s *Shard) excuseWaitingRetries(n int) {
 		s.Settle()
 	}
 }
+
+// Excuse sets the flag excused on a delivery whose lock holds, unless the queue is FIFO or at its limit.
+func (s *Shard) Excuse(h api.Handle) {
+	if s.FIFO() || !s.Holds(h) || s.flights.excused >= s.maxExcused() {
+		return
+	}
+	if counter := s.counterOf(h); !s.flights.get(counter).isExcused() {
+		s.setExcused(counter, true)
+	}
+}
+
+func (s *Shard) maxExcused() int { return s.attributes.Value().MaxInFlight / 2 }
 
 // setExcused changes the flag excused of a flight, which must have the other value.
 func (s *Shard) setExcused(counter uint64, on bool) {

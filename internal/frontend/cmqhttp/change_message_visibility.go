@@ -58,15 +58,20 @@ func (c *call) readVisibilityChange() (api.Call, error) {
 	if err != nil {
 		return nil, err
 	}
+	retry, err := c.boolean("retry")
+	if err != nil {
+		return nil, err
+	}
 	request, err := c.visibilityCall("visibilityTimeout", lock)
 	if change, ok := request.(*api.ChangeVisibility); ok {
 		change.UnlessPinned, change.Uncounted = renewal != nil && *renewal, hold != nil && *hold
+		change.Retry = retry != nil && *retry
 	}
 	return request, err
 }
 
 // failureReport returns the call that adds a handler's error to the traces. The request must have no timeout, because
-// it does not change the lock.
+// it does not change the lock. The handler has ended, so the rest of the lock is a wait for the retry.
 func (c *call) failureReport(text []byte) (api.Call, error) {
 	timeout, err := c.find("visibilityTimeout")
 	switch {
@@ -75,7 +80,8 @@ func (c *call) failureReport(text []byte) (api.Call, error) {
 	case len(timeout) > 0:
 		return nil, api.ErrParameterRange("visibilityTimeout")
 	}
-	return &api.ChangeVisibility{Failure: strings.ToValidUTF8(string(text[:min(len(text), api.MaxFailure)]), "?")}, nil
+	failure := strings.ToValidUTF8(string(text[:min(len(text), api.MaxFailure)]), "?")
+	return &api.ChangeVisibility{Failure: failure, Retry: true}, nil
 }
 
 // visibilityCall returns the call that ends locks after the given duration. With the parameter "uncounted" it returns a call that

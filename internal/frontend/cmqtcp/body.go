@@ -234,6 +234,7 @@ type visibilityView struct {
 	lock     uint32 // visible_timeout
 	hasLock  bool
 	undo     bool // uncounted
+	retry    bool
 }
 
 func (v *visibilityView) merge(b []byte) error {
@@ -246,6 +247,8 @@ func (v *visibilityView) merge(b []byte) error {
 			v.lock, v.hasLock = uint32(f.int), true
 		case f.isInt(4):
 			v.undo = f.int != 0
+		case f.isInt(5):
+			v.retry = f.int != 0
 		default:
 			v.handles = f.ints(v.handles, 2)
 		}

@@ -34,7 +34,7 @@ func (c *conn) changeVisibility() {
 	if !c.begin(r) {
 		return
 	}
-	var req api.Call = &api.ChangeVisibility{Handles: handles, Lock: lock}
+	var req api.Call = &api.ChangeVisibility{Handles: handles, Lock: lock, Retry: v.retry}
 	if v.undo {
 		req = &api.Release{Handles: handles}
 	}

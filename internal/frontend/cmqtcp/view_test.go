@@ -199,14 +199,15 @@ func FuzzBatchDelete(f *testing.F) {
 }
 
 func FuzzChangeVisibility(f *testing.F) {
-	addSeeds(f, &pb.ChangeVisibility{QueueName: new("jq"), ReceiptHandleList: []uint64{1, 1 << 63, 0}, VisibleTimeout: proto.Uint32(1 << 31), Uncounted: new(true)})
+	addSeeds(f, &pb.ChangeVisibility{QueueName: new("jq"), ReceiptHandleList: []uint64{1, 1 << 63, 0}, VisibleTimeout: proto.Uint32(1 << 31), Uncounted: new(true),
+		Retry: new(true)})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		v := new(visibilityView)
 		agree(t, data, new(pb.ChangeVisibility), v, func() bool { return !v.hasQueue || !v.hasLock },
 			func(m *pb.ChangeVisibility) []any {
-				return []any{m.GetQueueName(), append([]uint64{}, m.ReceiptHandleList...), m.GetVisibleTimeout(), m.GetUncounted()}
+				return []any{m.GetQueueName(), append([]uint64{}, m.ReceiptHandleList...), m.GetVisibleTimeout(), m.GetUncounted(), m.GetRetry()}
 			},
-			func() []any { return []any{string(v.queue), append([]uint64{}, v.handles...), v.lock, v.undo} })
+			func() []any { return []any{string(v.queue), append([]uint64{}, v.handles...), v.lock, v.undo, v.retry} })
 	})
 }
 

@@ -40,7 +40,7 @@ func (a *app) workers() {
 			case way == 1:
 				err = q.BatchRelease(ctx, failed)
 			default:
-				err = q.BatchChangeVisibility(ctx, failed, rand.N[time.Duration](2)*time.Second)
+				err = q.BatchRetry(ctx, failed, rand.N[time.Duration](2)*time.Second)
 			}
 			if len(done) > 0 {
 				err = cmp.Or(q.BatchDelete(ctx, done), err)

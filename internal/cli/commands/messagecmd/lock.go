@@ -45,7 +45,7 @@ func Release(a *app.App) *cobra.Command {
 	return lockCommand(a, cmd, &lock, 0, "released", func(ctx context.Context, q *client.Queue, handles []string) error {
 		switch {
 		case !uncounted:
-			return q.BatchChangeVisibility(ctx, handles, lock)
+			return q.BatchRetry(ctx, handles, lock)
 		case lock != 0:
 			return exit.Usagef("--uncounted releases messages immediately, and cannot be used with --delay")
 		}

@@ -1869,6 +1869,7 @@ type ChangeVisibility struct {
 	ReceiptHandleList []uint64               `protobuf:"varint,2,rep,name=receipt_handle_list,json=receiptHandleList" json:"receipt_handle_list,omitempty"`
 	VisibleTimeout    *uint32                `protobuf:"varint,3,req,name=visible_timeout,json=visibleTimeout" json:"visible_timeout,omitempty"`
 	Uncounted         *bool                  `protobuf:"varint,4,opt,name=uncounted" json:"uncounted,omitempty"`
+	Retry             *bool                  `protobuf:"varint,5,opt,name=retry" json:"retry,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1927,6 +1928,13 @@ func (x *ChangeVisibility) GetVisibleTimeout() uint32 {
 func (x *ChangeVisibility) GetUncounted() bool {
 	if x != nil && x.Uncounted != nil {
 		return *x.Uncounted
+	}
+	return false
+}
+
+func (x *ChangeVisibility) GetRetry() bool {
+	if x != nil && x.Retry != nil {
+		return *x.Retry
 	}
 	return false
 }
@@ -2351,13 +2359,14 @@ const file_cmq_proto_rawDesc = "" +
 	"\x10TransactionQuery\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12\x15\n" +
-	"\x06msg_id\x18\x02 \x02(\x04R\x05msgId\"\xa8\x01\n" +
+	"\x06msg_id\x18\x02 \x02(\x04R\x05msgId\"\xbe\x01\n" +
 	"\x10ChangeVisibility\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12.\n" +
 	"\x13receipt_handle_list\x18\x02 \x03(\x04R\x11receiptHandleList\x12'\n" +
 	"\x0fvisible_timeout\x18\x03 \x02(\rR\x0evisibleTimeout\x12\x1c\n" +
-	"\tuncounted\x18\x04 \x01(\bR\tuncounted\"q\n" +
+	"\tuncounted\x18\x04 \x01(\bR\tuncounted\x12\x14\n" +
+	"\x05retry\x18\x05 \x01(\bR\x05retry\"q\n" +
 	"\n" +
 	"DeadLetter\x12\x1d\n" +
 	"\n" +
