@@ -12,7 +12,7 @@ import (
 var longApplications = map[string]func(*app){
 	"slow-endpoint": (*app).slowEndpoint, "attachments": (*app).attachments, "long-term": (*app).longTerm,
 	"busy-topic": (*app).busyTopic, "busy-sns-topic": (*app).busySNSTopic,
-	"failing-pushes": (*app).failingPushes,
+	"failing-pushes": (*app).failingPushes, "pauses-over-upgrade": (*app).pausesOverUpgrade,
 }
 
 func application(name string) func(*app) {

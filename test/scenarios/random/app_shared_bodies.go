@@ -20,12 +20,7 @@ func (a *app) unevenBacklogs() {
 		subscription := client.Subscription{FilterTags: tags}
 		books = append(books, a.subscribeQueue(topic, fmt.Sprint("shop", i), client.Settings{}, subscription))
 	}
-	setPaused := func(i int, paused bool) {
-		a.must("a subscription is paused or resumed", func(ctx context.Context) error {
-			change := client.Subscription{Push: client.PushSettings{Paused: &paused}}
-			return a.topic(topic).SetSubscription(ctx, fmt.Sprint("shop", i), change)
-		})
-	}
+	setPaused := func(i int, paused bool) { a.pauseSubscription(topic, fmt.Sprint("shop", i), paused) }
 	publish := func(batches int) {
 		for range batches {
 			color := 1 + a.choice.IntN(2)

@@ -33,6 +33,7 @@ var applications = map[string]func(*app){
 	"agent": (*app).agent, "bulk": (*app).bulk, "failed": (*app).failed, "coupons": (*app).coupons,
 	"new-secret": (*app).newSecret, "give-up-backlog": (*app).giveUpBacklog, "replay": (*app).replay,
 	"uneven-backlogs": (*app).unevenBacklogs, "held-replays": (*app).heldReplays,
+	"long-pauses": (*app).longPauses, "late-failure": (*app).lateFailure,
 }
 
 func applicationNames() []string { return slices.Sorted(maps.Keys(applications)) }
@@ -72,6 +73,7 @@ func configureForApps(o *node.Options) {
 	nodetest.AllowLoopback(o)
 	o.Limits = api.DefaultLimits()
 	o.Limits.MsgRetentionSeconds.Min, o.Limits.MaxTimeToLive.Min = 1, 1
+	o.Limits.TopicRetention.Min = 1
 	o.Limits.MaxMsgHeapNum.Min = 1
 	o.TestServer.InterceptSets = func(sets route.Local) route.Local { return slowWorkers{sets} }
 }

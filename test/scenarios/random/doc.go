@@ -36,6 +36,7 @@
 //   - Applications: the step "use" starts a program with queues and topics of its own (apps.go). Its messages must
 //     reach their waiting consumers and subscribers within deliveryLimit, without further requests. After a fault,
 //     they have convergenceLimit from the healing.
+//   - Ages: a pause excuses no expiry, and a failed message can be redriven for a whole retention (app_ages.go).
 //   - Availability: a queue whose majority is connected serves within availabilityLimit.
 //   - Revocation: no node accepts a deleted key, or the temporary key of a blocked subject or a narrowed rule.
 //   - Fencing: the old site of a forced failover accepts no message when it starts without the link.

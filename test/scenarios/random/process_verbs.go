@@ -67,6 +67,8 @@ var limitations = map[string]limitation{
 	"await-move":       {reason: "the application busy-topic does not run"},
 	"use busy-topic":   {reason: "a cluster with the last release gathers no queues"},
 	"use held-replays": {reason: "no setting allows a queue of 20 messages"},
+	"use long-pauses":  {reason: "no setting allows a retention of six seconds"},
+	"use late-failure": {reason: "no setting allows a retention of six seconds"},
 	"use expiry":       {reason: "no setting allows a retention of two seconds"},
 
 	"use busy-sns-topic": {reason: "a cluster with the last release gathers no queues of SNS"},
