@@ -29,7 +29,7 @@ func (a *actor) operateLater() {
 	a.w.after(a.rng.between(time.Millisecond, operatorThinkTime), func() {
 		switch {
 		case a.w.phase != loading:
-		case a.q.push == nil && a.rng.chance(4):
+		case a.q.push == nil && a.rng.chance(4) && !a.q.hasLongPauses():
 			a.pauseQueue()
 		default:
 			a.findMessageToChange()
@@ -96,27 +96,33 @@ func (e *queueRequest) changeMessage(call *api.ChangeMessage) {
 	e.callShard(s, api.Request{Call: call}, e.end)
 }
 
-// pauseQueue pauses the queue, and tells its shards as a router does. It resumes the queue a little later.
+// pauseQueue pauses the queue, and resumes it a little later.
 func (a *actor) pauseQueue() {
-	op := a.invoke(&check.Op{Kind: check.PauseQueue})
 	a.setPaused(true)
+	a.announcePause(func(*check.Op) {
+		a.w.after(a.rng.skewedLow(0, time.Second), func() {
+			a.resumeQueue()
+			a.operateLater()
+		})
+	})
+}
+
+// announcePause tells the shards of the pause that the metadata has, as a router does.
+func (a *actor) announcePause(then func(*check.Op)) {
+	op := a.invoke(&check.Op{Kind: check.PauseQueue, StopsAges: a.w.recordsAges()})
 	table := a.w.metadata.table()
-	attributes := table.QueueByID(a.q.id).Attributes.ShardAttributes
 	var request *queueRequest
-	request = a.ask(&api.SetShard{Version: a.q.version, Attributes: attributes}, time.Second, func(ans answer) {
+	request = a.ask(a.q.spec(), time.Second, func(ans answer) {
 		// A router acknowledges the pause only when the shards that a relocation adds have it too. The operator does not call them,
 		// like a router that cannot reach them.
-		if ans.outcome == check.OK && len(layout.Added(table, request.layout)) > 0 {
+		if ans.outcome == check.OK && a.q.push == nil && len(layout.Added(table, request.layout)) > 0 {
 			ans = answer{outcome: check.Info}
 		}
 		if ans.outcome == check.OK {
 			a.w.stats.hit("queues paused")
 		}
 		a.finish(op, ans)
-		a.w.after(a.rng.skewedLow(0, time.Second), func() {
-			a.resumeQueue()
-			a.operateLater()
-		})
+		then(op)
 	})
 }
 
@@ -129,14 +135,18 @@ func (a *actor) resumeQueue() {
 
 func (a *actor) setPaused(paused bool) {
 	a.q.attrs.Paused = paused
-	a.w.metadata.change(a.q)
+	if t, s := a.w.subscription(a.q.shard); s != nil {
+		a.w.metadata.resubscribe(t, s.id)
+	} else {
+		a.w.metadata.change(a.q)
+	}
 	a.w.metadata.runTasks()
 }
 
-// resumeQueues ends all pauses, so that the queues can be drained.
+// resumeQueues ends the pauses, except the long ones, so that the queues can be drained.
 func (w *world) resumeQueues() {
 	for i, q := range w.queues {
-		if q.attrs.Paused {
+		if q.attrs.Paused && !q.hasLongPauses() {
 			w.newActor(q, 7800+i).resumeQueue()
 		}
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -12,12 +13,16 @@ import (
 // A replica whose state diverges is detected and gets the state of the other replicas, also under other faults.
 func TestDivergedStatesAreReplaced(t *testing.T) {
 	sum := NewSummary()
-	for seed := range tier.Size[uint64](3, 8) {
+	wanted := []string{
+		"replicas gone astray", "replicas fenced", "fenced replicas killed", "nodes healed", "snapshots installed",
+	}
+	unseen := func(name string) bool { return sum.Hits[name] == 0 } // a code change moves events to other seeds
+	for seed := uint64(0); seed < tier.Size[uint64](3, 8) || (seed < 30 && slices.ContainsFunc(wanted, unseen)); seed++ {
 		c := Config{Seed: 600_000 + seed, Faults: []string{"astray", "crash", "away", "cut"}}
 		sum.add(c, simulate(t, c))
 	}
-	for _, name := range []string{"replicas gone astray", "replicas fenced", "fenced replicas killed", "nodes healed", "snapshots installed"} {
-		if sum.Hits[name] == 0 {
+	for _, name := range wanted {
+		if unseen(name) {
 			t.Errorf("never came about: %s", name)
 		}
 	}

@@ -44,6 +44,7 @@ func (w *world) checkFailedMessages(subscriptions []*queue, then func()) {
 		then()
 		return
 	}
+	subscriptions[0].noteDrained()
 	a := w.newActor(subscriptions[0], 7900+len(subscriptions))
 	a.askUntilAnswered(&api.ChangeFailed{Action: api.RedriveFailed}, func(*api.Reply) {
 		a.receiveRedriven(func() { w.checkFailedMessages(subscriptions[1:], then) })
@@ -67,7 +68,8 @@ func (a *actor) receiveRedriven(then func()) {
 			return
 		}
 		for _, m := range reply.Messages {
-			if was, known := a.q.push.givenUp[m.ID]; !known || was.body != string(m.Body) {
+			was, known := a.q.push.givenUp[m.ID]
+			if (known && was.body != string(m.Body)) || (!known && !a.q.noteFailedUnseen(m.ID)) {
 				a.w.violation("failed messages", "%s: the redrive delivered message %d, which was not given up, or is changed or repeated", a.q.name, m.ID)
 			}
 			delete(a.q.push.givenUp, m.ID)

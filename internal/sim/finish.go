@@ -150,18 +150,21 @@ func (a *actor) readStatus(then func(op *check.Op)) {
 
 func (w *world) drain() {
 	w.phase = draining
-	for i, q := range w.queues {
-		w.newActor(q, 2000+i).drainAfterSources(settleTime)
-	}
+	w.endLongPauses(func() {
+		for i, q := range w.queues {
+			w.newActor(q, 2000+i).drainAfterSources(settleTime)
+		}
+	})
 }
 
 // drainAfterSources drains a queue after the FIFO queues whose dead letters it gets. Their drains can create dead letters, because a
 // message that has reached its receive count in a receive without a lock is dead-lettered by the next receive. It waits at most
-// patience for these to arrive, so a transfer that never ends shows as a lost message.
+// patience for these to arrive, so a transfer that never ends shows as a lost message. A queue that was paused until
+// now can create dead letters too.
 func (a *actor) drainAfterSources(patience time.Duration) {
 	const poll = 50 * time.Millisecond
 	for _, source := range a.w.queues {
-		if source.deadLetterQueue != a.q || !source.attrs.Groups.FIFO {
+		if source.deadLetterQueue != a.q || (!source.attrs.Groups.FIFO && !source.hasLongPauses()) {
 			continue
 		}
 		if source.drained {

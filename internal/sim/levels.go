@@ -124,7 +124,7 @@ func (o *oracle) checkReplicationLevel(from *replica, data []byte) {
 func levelOf(batch *command.Batch) api.SetLevel {
 	level, ops := batch.Level, batch.Ops()
 	for op := (command.Op{}); ops.Next(&op); {
-		level = max(level, api.SetLevel(api.RequiredLevel(op.Call)))
+		level = max(level, api.SetLevel(op.RequiredLevel()))
 	}
 	return level
 }
@@ -137,6 +137,7 @@ func (o *oracle) checkLevel(t *setHistory, p *replica, index uint64, data []byte
 	if err == nil && batch.Level > t.level {
 		o.w.violation("written ahead", "set %d: the entry at index %d is of level %d, and level %d is in force", p.set, index, batch.Level, t.level)
 	}
+	o.checkNoAgesAhead(p)
 	if err == nil && batch.Level < api.FloorLevel && (batch.Count != 1 || p.m.Broker().Level() != api.FloorLevel) {
 		o.w.violation("written below the floor", "set %d: the entry at index %d is of level %d, and is not only the raise", p.set, index, batch.Level)
 	}
@@ -165,4 +166,19 @@ func sharesABody(c *command.StageShared, bodies int) bool {
 		positions += int(run.N)
 	}
 	return positions > bodies
+}
+
+// checkNoAgesAhead checks that no shard records ages at a site that may be unable to read them. A seed carries a
+// shard's state, whose level checkReplicationLevel does not see.
+func (o *oracle) checkNoAgesAhead(p *replica) {
+	b, level := p.m.Broker(), p.node.site.level()
+	if api.SharedLevel(level) >= api.FeatureRecordedAges || p.node.site.restored != nil {
+		return
+	}
+	b.Shards(func(id api.ShardID) bool {
+		if b.RecordsAges(id) {
+			o.w.violation("written ahead", "set %d: shard %d records ages, and its site has level %d", p.set, id, level)
+		}
+		return true
+	})
 }

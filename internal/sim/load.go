@@ -183,6 +183,7 @@ func (w *world) maybeStartLoad() {
 	}
 	w.phase = loading
 	w.beginRelocating()
+	w.beginLongPauses()
 	w.beginPushing()
 	w.beginMoving()
 	w.beginChangingMessages()

@@ -33,6 +33,8 @@ type pushSubscription struct {
 	endpoint *endpoint
 	timeout  time.Duration          // of one attempt, in the scheduler's time
 	givenUp  map[api.MsgID]*givenUp // see failed.go
+
+	kept map[api.MsgID]*keptMessage // see failed_retention.go
 }
 
 // makePushes adds, in some seeds, a topic with two push subscriptions, one of which delivers in order.
@@ -80,8 +82,10 @@ func (t *topic) push(s stream, sub *api.Subscription, add func(name string) *que
 		q.deadLetterQueue.hasProducers = false
 		sub.Push.DeadLetter = q.deadLetterQueue.id
 	}
+	record := &api.Topic{ID: t.id, Name: t.asQueue.name, Set: t.asQueue.set, Filter: api.FilterTags}
+	record.MsgRetention = pushRetention(w.cfg.Seed, q.name)
 	q.push = &pushSubscription{
-		topic:    &api.Topic{ID: t.id, Name: t.asQueue.name, Set: t.asQueue.set, Filter: api.FilterTags, MsgRetention: pick(s, []time.Duration{time.Hour, time.Hour, 5 * time.Second})},
+		topic:    record,
 		sub:      sub,
 		endpoint: newEndpoint(w, q),
 		givenUp:  make(map[api.MsgID]*givenUp),
@@ -150,24 +154,32 @@ func (w *world) beginPushing() {
 }
 
 // changePushSettings periodically changes the subscription's limits, and pauses or resumes it. After the faults the subscription is
-// not paused.
+// not paused, unless it has long pauses.
 func (w *world) changePushSettings(q *queue, s stream) {
 	w.after(s.between(500*time.Millisecond, 5*time.Second), func() {
 		sub := *q.push.sub
 		sub.Push.Concurrency, sub.Push.Rate = pick(s, []int{0, 0, 1, 4}), pick(s, []int{0, 0, 1})
 		sub.Push.FixedPacing = newStream(w.cfg.Seed, fmt.Sprint("pacing of ", q.name, w.now)).chance(30)
-		sub.Push.Paused = s.chance(25) && w.phase == loading
 		q.push.sub = &sub
-		w.stats.hit("subscriptions changed")
-		for _, n := range w.nodes {
-			for _, p := range n.replicas {
-				n.after(s.between(0, 200*time.Millisecond), p.updatePushers)
-			}
+		if !q.hasLongPauses() {
+			sub.Push.Paused = s.chance(25) && w.phase == loading
+			w.pauseShardOf(q)
 		}
+		w.stats.hit("subscriptions changed")
+		w.updatePushersSoon(s)
 		if w.phase == loading {
 			w.changePushSettings(q, s)
 		}
 	})
+}
+
+// updatePushersSoon makes each node notice a change of a subscription.
+func (w *world) updatePushersSoon(s stream) {
+	for _, n := range w.nodes {
+		for _, p := range n.replicas {
+			n.after(s.between(0, 200*time.Millisecond), p.updatePushers)
+		}
+	}
 }
 
 // noticeLeading detects that the replica has gained or lost the leadership. The node reacts a moment later.
@@ -247,10 +259,12 @@ func (w *world) stopPushing() {
 	}
 }
 
-// whenEmpty polls the queue's status, and calls then when the queue is empty.
+// whenEmpty polls the queue's status, and calls then when the queue is empty. With long pauses, the drain gets the
+// ready messages.
 func (a *actor) whenEmpty(then func()) {
 	a.ask(&api.Status{}, time.Second, func(ans answer) {
-		if ans.outcome == check.OK && ans.reply.Status.Active+ans.reply.Status.Inactive+ans.reply.Status.Delayed == 0 {
+		noneWaits := ans.outcome == check.OK && ans.reply.Status.Inactive+ans.reply.Status.Delayed == 0
+		if noneWaits && (ans.reply.Status.Active == 0 || a.q.hasLongPauses()) {
 			a.q.idle = true
 			then()
 			return
@@ -350,6 +364,7 @@ func (c *pusher) ask(of api.Request, then func(*api.Reply, error)) *queueRequest
 			lock = -lock
 		}
 		op = &check.Op{Kind: check.ChangeVisibility, Handles: call.Handles, Lock: toClusterTime(lock)}
+		op.GivesUp = call.DeadLetter
 	}
 	if op != nil {
 		c.invoke(op)
@@ -460,7 +475,7 @@ func (t *pushAttempt) end(o scheduler.Outcome) {
 	if m := t.c.q.push.givenUp[t.Message.ID]; m != nil && v.Disposition == scheduler.Delivered {
 		m.delivered = true
 	}
-	t.write(v.Write, answered)
+	t.write(v.Write, t.c.watchRetention(t.Message.ID, v.Disposition, answered))
 }
 
 func (t *pushAttempt) write(req api.Request, answered func(*api.Reply, error)) {

@@ -321,6 +321,9 @@ func (o *operations) unusedNumber(s *site) int {
 // link writes into the metadata of both sites what "cmq site link" would write.
 func (o *operations) link(host, guest *site) {
 	p := o.p
+	if o.survivor != nil && guest.level() < host.level() { // the host would refuse it
+		guest.finalize()
+	}
 	here, peer := *host.metadata.table().Sites(), *guest.metadata.table().Sites()
 	here.Other, here.MetadataOwner = guest.asOther(), host.id
 	peer.Other, peer.MetadataOwner, peer.OwnerSince, peer.Former = host.asOther(), host.id, here.OwnerSince, here.Former

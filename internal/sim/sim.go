@@ -108,6 +108,8 @@ type world struct {
 	memberships map[api.SetID]*membership
 	topicOf     map[api.ShardID]*topic // the topic of every current or former subscription
 
+	longPausers map[*queue]*longPauser // nil in the world of a restored backup
+
 	metadata  *metadata // of the first site
 	pair      *sitePair // nil if there is one site
 	ambush    ambush

@@ -38,6 +38,16 @@ func (op *Op) taggedFields(t *api.Tags) {
 	api.TaggedFields(t, op.Call)
 }
 
+// RequiredLevel is api.RequiredLevel, with the optional fields that only the log has.
+func (op *Op) RequiredLevel() api.SharedLevel {
+	var t api.Tags
+	op.taggedFields(&t)
+	if t.Level <= api.FloorLevel {
+		return api.RequiredLevel(op.Call)
+	}
+	return max(t.Level, api.RequiredLevel(op.Call))
+}
+
 // kindAt returns the kind byte of the operation in a batch of this level, without hasCaller. A batch for a copy or mirror has a low
 // level (see api.SetLevel.ForReplication), so it has tags only for the fields that no variant can express.
 func (op *Op) kindAt(level api.SetLevel) byte {

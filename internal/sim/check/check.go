@@ -65,6 +65,7 @@ func Check(h *History) *Report {
 		c.checkDelayChanges(m)
 		c.checkMessageChanges(m)
 		c.checkSingleQueue(m)
+		c.checkNotDeadEarly(m)
 		c.checkRewinds(m)
 		c.checkPurges(m)
 		c.checkLoss(m)
@@ -135,6 +136,9 @@ type queue struct {
 
 	requeued map[int64]bool // send times of delayed messages; a rewind goes by their due times, which are later
 
+	pauses []*Op  // the pauses and resumes, whatever their outcome
+	stops  []stop // in order
+
 	groups     groupPolicy
 	deliveries []*delivery
 	clocks     map[uint8]*shardClock // by shard ordinal; see clockOf
@@ -163,6 +167,7 @@ type delivery struct {
 	released     *Op   // a Release, or a ChangeMessage with Force, that did not fail
 	changes      []*Op // the ChangeMessages that may have come after the delivery
 	redrives     []*Op // the releases among them that may have found a failed message
+	lateRedrives []*Op // those that may have come after the end of the retention
 	lockChanges  []*Op // that neither failed nor rejected this handle
 }
 
@@ -233,6 +238,7 @@ func (c *checker) index() {
 		}
 	}
 	c.indexRedrives()
+	c.indexPauses()
 	for _, o := range c.h.Omissions {
 		q := c.queue(o.Queue)
 		q.infoReceives = append(q.infoReceives, o.Call)

@@ -52,6 +52,10 @@
 //	M1 a removed message is not delivered        M2 only force takes a message from its consumer
 //	M3 that consumer's handle is refused         M4 a paused queue delivers nothing
 //
+// Ages (ages.go), which leave out the pauses at level 10, also for I1:
+//
+//	A1 no message is dead-lettered before the end of its time to live
+//
 // G2 and G5 follow a group into a FIFO queue that gets its dead letters or moved messages, and into a restored cluster (group_paths.go).
 // G4, that no long poll ends empty while a group is ready, cannot be decided from outside, because a deposed leader may answer a poll.
 // The simulator's oracle checks it.

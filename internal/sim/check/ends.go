@@ -110,7 +110,7 @@ func (d *delivery) follows(other *delivery) bool {
 // seenBy returns the residence of a message after delivery d, given its earlier residence s.
 func (c *checker) seenBy(d *delivery, s residence) residence {
 	now := residence{q: c.queue(d.op.Queue), arrived: s.arrived, seen: c.clusterTime(d.op.Call), count: d.Count}
-	if d.op.Lock > 0 {
+	if d.op.Lock > 0 && (now.q != s.q || len(now.q.stops) == 0) { // an age does not say which stops it spans
 		now.arrived = max(now.arrived, now.seen-d.age())
 	}
 	return now
@@ -137,7 +137,8 @@ func (c *checker) mayHaveEnded(s residence) bool {
 		}
 	}
 	shortest, _ := s.q.retention()
-	long := min(c.clusterTime(s.q.drainEnd)-s.arrived, c.countedForRetention(s.q.drainEnd))
+	end := s.q.drainEnd
+	long := min(c.maxAge(s.q, s.arrived, end), c.countedForRetention(end)-s.q.stoppedBefore(end))
 	return c.exempt(s.q.drainEnd == 0, "a missing message's queue was not drained") ||
 		c.exempt(shortest > 0 && long >= shortest-Eps(shortest), "a missing message may have expired")
 }

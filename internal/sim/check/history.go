@@ -104,6 +104,9 @@ type Op struct {
 	// Expires may be set for a Clear with the outcome Info. It takes no effect after that time.
 	Expires time.Duration `json:"expires,omitempty"`
 
+	// StopsAges is set for a PauseQueue if the cluster has a feature level at which paused messages do not age.
+	StopsAges bool `json:"stops_ages,omitempty"`
+
 	Target api.MsgID `json:"target,omitempty"` // of a ChangeDelay or a ChangeMessage
 	Cancel bool      `json:"cancel,omitempty"` // of a ChangeDelay
 

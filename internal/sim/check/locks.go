@@ -43,7 +43,9 @@ func (c *checker) checkExclusive(d, next *delivery) {
 			d.op.Queue, d.ID, next.op.Client, next.op.Return, next.op.ID, d.op.Client, d.op.Lock, d.op.Call, d.op.ID, len(d.lockChanges), earliest)
 		return
 	}
-	if len(d.lockChanges) == 0 && next.op.Lock > 0 && next.Until != 0 && next.Until-next.op.Lock.Milliseconds() < d.Until {
+	known := len(d.lockChanges) == 0 && next.op.Lock > 0 && next.Until != 0
+	if known && next.Until-next.op.Lock.Milliseconds() < d.Until &&
+		!c.exempt(c.mayHaveShiftedAges(d, next), "the deliveries of a subscription may show different clocks") {
 		c.violation("I5", "%s: message %d was delivered again at cluster time %d (receive %d), before the lock of receive %d ended at %d",
 			d.op.Queue, d.ID, next.Until-next.op.Lock.Milliseconds(), next.op.ID, d.op.ID, d.Until)
 	}

@@ -26,6 +26,9 @@ func (c *checker) checkDelayAndRetention(m *message) {
 		longest += s.delay + c.jumpedAhead(0, d.op.Return)
 		if d.age() > longest+scanSlack {
 			longest += c.idleBeforeJumps(d.op.Queue, d.op.Return)
+			if q := c.queue(d.op.Queue); !q.pushes() { // a subscription shows the age without its pauses
+				longest += max(q.mayBePausedUntil(d.op.Return)-s.op.Call, 0)
+			}
 		}
 		if d.age() > longest+scanSlack {
 			c.violation("I24", "%s: message %d was delivered at the age of %v (receive %d); the retention is %v", d.op.Queue, d.ID, d.age(), d.op.ID, longest)
@@ -136,8 +139,7 @@ func (c *checker) checkCounters() {
 // steady reports whether no message can have left or entered the queue between the last status and the end of the drain, through
 // expiry, a commit or dead-lettering by age.
 func (c *checker) steady(q *queue) bool {
-	shortest, _ := q.retention()
-	if shortest > 0 && c.countedForRetention(q.drainEnd) >= shortest-Eps(shortest) {
+	if c.mayHaveOutlived(q, q.drainEnd) {
 		return false
 	}
 	for _, op := range c.h.Ops {
