@@ -259,6 +259,9 @@ func (p *sitePair) removeTails() {
 		}
 		if st.op != nil {
 			undoOp(st.op, gone)
+			if st.op.Kind == check.Delete && p.repeated[st.op] { // an earlier attempt may be on the surviving branch
+				st.op.Outcome, st.op.Return = check.Info, check.Never
+			}
 		}
 	}
 	h.Ops = slices.DeleteFunc(h.Ops, func(op *check.Op) bool {
