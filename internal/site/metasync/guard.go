@@ -39,7 +39,10 @@ func (s *Syncer) Admit(ctx context.Context, c meta.Command) (needsOther bool, er
 	if _, offered := c.(*meta.ImportRecords); offered || meta.Revokes(c) {
 		return false, nil
 	}
-	if err := s.awaitUnfenced(ctx); err != nil || s.meta.Table().IsMetadataFollower() {
+	if err := s.awaitUnfenced(ctx); err != nil {
+		return false, err
+	}
+	if err := s.awaitNewOwner(ctx); err != nil || s.meta.Table().IsMetadataFollower() {
 		return false, err
 	}
 	return s.mayDelete(ctx, c)
@@ -65,6 +68,28 @@ func (s *Syncer) awaitUnfenced(ctx context.Context) error {
 			"cmq site status",
 			s.node.SiteName, why, table.Sites().Other.Name)
 	}
+}
+
+// awaitNewOwner is for the time after a complete failover of the other site. The fence here may end before Run has
+// learned of the new owner, which would undo a change. Only the other site knows whether it has given the failover up.
+func (s *Syncer) awaitNewOwner(ctx context.Context) error {
+	table := s.meta.Table()
+	sites := table.Sites()
+	failedOver := sites.PeerFailover.ID() > sites.OwnerSince && len(sites.PeerFailover.Only) == 0
+	if !failedOver || !sites.Linked() || table.IsMetadataFollower() || !s.link.Up() {
+		return nil
+	}
+	asking, cancel := clock.WithTimeout(ctx, s.node.Clock, fenceWait)
+	defer cancel()
+	a, err := link.CallJSON[Response](asking, s.link, link.Metadata, &Request{Await: true, NoWait: true})
+	if err == nil {
+		knowsOwner := func(t *meta.Table) bool { return t.Sites().OwnerSince >= a.OwnerSince }
+		if _, known := s.meta.AwaitTable(asking, fenceWait, knowsOwner); known {
+			return nil
+		}
+	}
+	return unavailablef("site %s has forced a failover, and may own the metadata now. Nothing was done; "+
+		"try again, or make the change there", sites.Other.Name)
 }
 
 // mayDelete checks a command that deletes a queue, topic or subscription, and lets all others pass. See globalmeta.MayDelete.

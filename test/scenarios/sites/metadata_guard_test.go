@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
@@ -58,6 +59,30 @@ func TestDeletionDuringAnOutageIsRefusedIfMessagesCouldBeLost(t *testing.T) {
 		require.NoError(t, b.Router.DeleteTopic(ctx, "1", "news"))
 		p.AwaitHealthy(t)
 		require.Nil(t, a.Meta.Table().Queue("1", "pay"))
+	})
+}
+
+// The old site is no longer fenced, and has yet to learn that it has lost the ownership of the metadata.
+func TestChangeAtTheOldSiteJustAfterAFailoverIsNotUndone(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		ctx, p := nodetest.Context(t), fixture.StartPartitionablePair(t)
+		createPayAndNews(t, p)
+		p.Partition(t)
+		p.FailOverToSouth(t)
+		nodetest.Heal(p.A.Machine)
+		heal := nodetest.Lag(p.South.Machines(1), link.Metadata, time.Hour)
+		nodetest.Await(t, func() bool { return p.A.Meta.Table().Sites().FailoverAcked != 0 })
+		require.False(t, p.A.Meta.Table().IsMetadataFollower())
+		change := func() error {
+			_, err := p.A.Router.SetQueueAttributes(ctx, "1", "pay", api.QueueSettings{MaxInFlight: new(int64(7))})
+			return err
+		}
+		require.ErrorContains(t, change(), "may own the metadata")
+
+		heal()
+		require.NoError(t, change())
+		p.AwaitHealthy(t)
+		require.Equal(t, 7, p.B.Meta.Table().Queue("1", "pay").Attributes.MaxInFlight)
 	})
 }
 
