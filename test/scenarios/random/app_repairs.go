@@ -88,6 +88,7 @@ func (a *app) rewind() {
 		delayed, _ := a.send(queue, 1+a.choice.IntN(2), client.SendOptions{GroupID: group, Delay: time.Second}, b)
 		all = slices.Concat(all, bodies, delayed)
 	}
+	<-time.After(time.Second) // drain expects ready messages
 	a.drain(queue, b)
 	err := lacks(a.peek(queue, client.PeekOptions{State: client.StateDeleted}), all)
 	a.expect(err == nil, "deleted messages are kept for a rewind", err)
