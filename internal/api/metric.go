@@ -207,7 +207,7 @@ var metrics = [MetricEnd]MetricInfo{
 	MetricSettingsDiffer:       {"settings-differ", UnitCount, RollupMax, clusterScopes, "settings that must agree, and differ"},
 	MetricRefusing:             {"refusing", UnitSeconds, RollupMax, clusterScopes, "time for which a limit has refused sends"},
 	MetricMemoryPercent:        {"memory-percent", UnitCount, RollupMax, []Scope{ScopeNode}, "memory of groups, ids and due times, in percent of its limit"},
-	MetricPaused:               {"paused", UnitSeconds, RollupMax, backlogScopes, "age of the oldest paused message"},
+	MetricPaused:               {"paused", UnitSeconds, RollupMax, backlogScopes, "age of the oldest message, during a pause"},
 }
 
 // Info describes the metric. The caller must not modify the result.

@@ -9,11 +9,11 @@ import (
 	"github.com/opencmq/cmq/internal/core/queue"
 )
 
-// This file has the leader's part of what makes a message younger than its send time says:
+// This file has the leader's part of the times that do not count towards a message's age:
 //
 //	                                      retention   time to live   retries   rewind window
 //	downtime                              stops       runs           run       runs
-//	a pause, or a replay of other ones    stops       stops          stop      runs
+//	a pause, or a wait behind a replay    stops       stops          stop      runs
 //	a failure or a redrive                restarts    runs           restart   runs
 //
 // Downtime counts for the time to live, because that moves a message instead of deleting it. Everything counts for the
@@ -32,7 +32,7 @@ func (e *expiry) maybeRecordAges(s *shard, call api.Call) {
 	}
 }
 
-// lifetime says how long ago, in milliseconds, the messages were sent that reach the limits of their shard now.
+// lifetime has the times since the send, in milliseconds, at which messages now reach the limits of their shard.
 type lifetime struct {
 	retention  int64
 	timeToLive int64 // math.MaxInt64: there is no such limit
@@ -66,12 +66,12 @@ func (e *expiry) restartsRetention(id api.ShardID) bool {
 	return e.b.Subscriber(id) != nil && (e.b.RecordsAges(id) || e.sharedLevel() >= api.FeatureRecordedAges)
 }
 
-// checkRestarts is for a new low watermark of a subscription's lane. If all messages below it stay, it takes the
-// watermark back, so that it is not logged again and again. It returns up to where waiting messages expire.
+// checkRestarts is for a new low watermark of a subscription's lane. If all messages below it stay, it resets mark.Low to
+// the current watermark, so that it is not logged again and again. It returns up to where waiting messages expire.
 func (e *expiry) checkRestarts(p *ageScan, l *broker.LaneInfo, mark *command.LaneWatermarks) (reach uint64) {
 	restarts := e.b.RestartsBelow(p.shard, l.Lane, mark.Low, p.failedBefore)
 	p.hasRestarts = p.hasRestarts || restarts.Any
-	mayFail := !restarts.Unchanged && l.Needed < min(mark.Low, l.Cursor)
+	mayFail := !restarts.Unchanged && l.Needed < mark.Low
 	if mayFail || restarts.Reach < mark.Low { // the operation may add restarts, and a redriven message may leave
 		p.next = min(p.next, p.now+recheckDelay)
 	}

@@ -116,18 +116,18 @@ func TestAgesAreNotRecordedBeforeTheOtherSiteIsUpgraded(t *testing.T) {
 func TestFailedMessageGetsAWholeRetention(t *testing.T) {
 	for _, group := range []string{"", "g"} {
 		r := subscribedRig(t)
-		r.publishTo(group, "fails at once", "fails late", "waits")
+		r.publishTo(group, "fails at once", "fails late")
 		r.failLastAttempt()
 		r.pass(9 * time.Minute)
 		r.failLastAttempt()
 		r.pass(time.Minute + late)
-		require.Equal(t, [2]int64{0, 1}, r.stored(pushed.Shard()), "a failed message keeps no other")
+		require.Equal(t, [2]int64{0, 1}, r.stored(pushed.Shard()))
 		r.restart()
 		r.pass(9*time.Minute - 2*late)
 		require.EqualValues(t, 1, r.m.b.Failed(pushed.Shard()))
 		r.pass(2 * late)
 		require.Zero(t, r.m.b.Failed(pushed.Shard()))
-		require.Equal(t, map[string]int64{"expired": 3}, r.discardsOf(pushed).ByReason())
+		require.Equal(t, map[string]int64{"expired": 2}, r.discardsOf(pushed).ByReason())
 	}
 }
 
@@ -136,20 +136,38 @@ func TestMessageThatFailedBeforeTheUpgradeGetsAWholeRetention(t *testing.T) {
 	r.pass(retains - time.Minute)
 	r.do(api.Request{Call: &api.RaiseLevel{Level: api.NewestLevel}})
 	r.pass(retains)
-	require.Equal(t, [2]int64{0, 1}, r.stored(pushed.Shard()))
+	require.Equal(t, [2]int64{0, 2}, r.stored(pushed.Shard()))
 	r.pass(3 * time.Minute)
 	require.Zero(t, r.m.b.Failed(pushed.Shard()))
 }
 
-func TestMessageFailsIfItsRetentionEndsDuringItsRetries(t *testing.T) {
+func TestMessageFailsIfItsRetentionEndsWhileTheEndpointFails(t *testing.T) {
 	r := subscribedRig(t)
 	r.publishTo("", "returned", "locked", "never attempted")
 	attempts := r.receiveFrom(pushed, 2)
 	r.do(api.Request{Shard: pushed.Shard(), Call: &api.ChangeVisibility{Handles: []api.Handle{attempts[1].Handle}, Lock: time.Hour}})
 	r.pass(20*time.Minute - late)
-	require.Equal(t, [2]int64{0, 2}, r.stored(pushed.Shard()))
+	require.Equal(t, [2]int64{0, 3}, r.stored(pushed.Shard()))
 	r.pass(2 * late)
 	require.Zero(t, r.m.b.Failed(pushed.Shard()))
+}
+
+func TestMessageExpiresIfItsSubscriptionMakesNoAttempts(t *testing.T) {
+	r := subscribedRig(t)
+	r.publishTo("", "a")
+	r.pass(10*time.Minute + late)
+	require.Zero(t, r.stored(pushed.Shard()))
+}
+
+func TestRetriedMessageBetweenFailedOnesFailsOnTime(t *testing.T) {
+	r := subscribedRig(t)
+	r.publishTo("", "fails", "is retried", "fails too", "waits")
+	r.pass(9 * time.Minute)
+	r.failLastAttempt()
+	r.receiveFrom(pushed, 1)
+	r.failLastAttempt()
+	r.pass(time.Minute + late)
+	require.Equal(t, [2]int64{0, 4}, r.stored(pushed.Shard()))
 }
 
 func TestRedrivenMessageGetsAWholeRetention(t *testing.T) {
@@ -167,9 +185,8 @@ func TestRedrivenMessageGetsAWholeRetention(t *testing.T) {
 			require.Equal(t, [2]int64{1, 0}, r.stored(id.Shard()))
 		}
 		r.pass(2 * late)
-		for _, id := range []api.SubscriptionID{pushed, outbox} {
-			require.Zero(t, r.stored(id.Shard()))
-		}
+		require.Zero(t, r.stored(pushed.Shard())[0])
+		require.Zero(t, r.stored(outbox.Shard()))
 	}
 }
 
@@ -267,7 +284,7 @@ func TestRandomAges(t *testing.T) {
 			}
 		}
 		r.pause(pushed.Shard(), false)
-		r.pass(2 * (retention + late))
+		r.pass(2 * (retention + 2*late))
 		require.Zero(t, r.stored(pushed.Shard()), "run %d", run)
 		require.Zero(t, r.m.b.Memory().Total, "run %d", run)
 	}

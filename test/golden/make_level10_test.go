@@ -19,11 +19,11 @@ func (m *maker) level10() {
 	m.killSingleServer(f)
 }
 
-// waitingRetries leaves a queue in which a group's waiting retry does not count for its fair share.
+// waitingRetries leaves a queue in which a group's waiting retries do not count for its fair share.
 func (f *features) waitingRetries() {
 	queue := f.createQueue("retrying", client.Settings{RetryDelay: new(time.Hour), MaxRetryDelay: new(time.Hour)})
 	q := f.c.Queue(queue)
-	for _, text := range []string{"fails", "succeeds", "waits"} {
+	for _, text := range []string{"fails", "is postponed", "waits"} {
 		f.sendWith(queue, text, client.SendOptions{GroupID: "g"})
 	}
 	failed, err := q.Receive(f.ctx, 0)
@@ -31,7 +31,7 @@ func (f *features) waitingRetries() {
 	f.ok(q.ChangeVisibility(f.ctx, failed.Handle, 0))
 	next, err := q.Receive(f.ctx, 0) // this receive marks the retry
 	f.ok(err)
-	f.ok(q.Delete(f.ctx, next.Handle))
-	f.add(queueQuery("GetQueueAttributes", queue), `"activeMsgNum":1`, `"inactiveMsgNum":1`)
+	f.ok(q.BatchRetry(f.ctx, []string{next.Handle}, 10*time.Hour))
+	f.add(queueQuery("GetQueueAttributes", queue), `"activeMsgNum":1`, `"inactiveMsgNum":2`)
 	f.useReceive(queue, nil, "waits")
 }

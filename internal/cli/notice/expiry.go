@@ -97,7 +97,7 @@ func (c Change) describe(ctx context.Context, subject string, b *expiry.Backlog,
 		text += fmt.Sprintf("; %d expire from %s at the earliest, unless they are consumed",
 			rest, f.Next.UTC().Format(time.RFC3339))
 	case rest > 0:
-		text += "; then it expires"
+		text += "; each expires after that time"
 	}
 	return []string{text}
 }

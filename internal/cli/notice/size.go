@@ -9,6 +9,6 @@ func SmallQueue(queue string, queueLimit, topicLimit int) string {
 		return ""
 	}
 	return fmt.Sprintf("the topic accepts messages of %d bytes, but queue %s accepts only %d, so larger messages "+
-		"cannot be delivered in the formats of SNS. Raise the limit with: cmq queue set %[2]s --max-size 1M",
+		"cannot be delivered in the formats sns and sns-raw. Raise the limit with: cmq queue set %[2]s --max-size 1M",
 		topicLimit, queue, queueLimit)
 }

@@ -40,7 +40,8 @@ type Expire struct {
 	// RecordAges makes the shard record its pauses, replays and failures from now on. It exists from level 10 on.
 	RecordAges bool
 	// FailedBefore is set for a subscription that records ages. Its failed and redriven messages then expire only if
-	// they failed or were redriven at or before this time, and a message that is being retried fails instead.
+	// they failed or were redriven at or before this time. While it is delivering, its other messages fail instead
+	// of expiring.
 	FailedBefore int64
 }
 

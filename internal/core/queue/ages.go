@@ -5,7 +5,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
-// ages has what makes a message younger than its send time says. The leader derives the watermarks from it.
+// ages has the times that do not count towards a message's age. The leader derives the watermarks from it.
 //
 // A shard has it from its first Expire with RecordAges on. So logs of earlier levels replay unchanged, and a copy or
 // mirror changes its rules together with its owner.

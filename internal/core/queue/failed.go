@@ -39,7 +39,7 @@ func (s *Shard) fail(r run, c *command.Fail) {
 		s.failed = newFailedSet()
 	}
 	s.failed.add(failedRun{r, c.Reason})
-	s.restartRetention(r.lane, span{r.seq, r.seq + r.n})
+	s.restartRetention(r.lane, span{r.seq, r.seq + r.n}, false)
 	s.events.Add(event.Event{Kind: event.Failed, Lane: r.lane, Seq: r.seq, N: r.n, Count: uint32(c.Reason), Text: c.Cause})
 	s.removeLive(r)
 }
@@ -113,7 +113,7 @@ func (s *Shard) ChangeFailed(c *api.ChangeFailed, outbox bool) (changed api.Remo
 // later messages of their group that are still here. In an outbox they get new transfer numbers.
 func (s *Shard) redrive(r run, outbox bool) {
 	s.report(event.Redriven, r)
-	s.restartRetention(r.lane, span{r.seq, r.seq + r.n})
+	s.restartRetention(r.lane, span{r.seq, r.seq + r.n}, true)
 	l := s.lane(r.lane)
 	endsGroup := api.IsGroupLane(r.lane) && r.seq+r.n == l.cursor && r.seq >= max(l.floor, l.age)
 	switch {

@@ -115,50 +115,67 @@ func (t *failedSet) add(r failedRun) { t.fill(r.run, uint64(r.reason-api.Discard
 
 func (t *failedSet) remove(r run) { t.fill(r, 0) }
 
-// fill gives all positions of a run one code.
+// fill gives all positions of a run one code. Its work is proportional to the blocks that it replaces.
 func (t *failedSet) fill(r run, code uint64) {
 	for seq, end := r.seq, r.seq+r.n; seq < end; {
 		index, bit := seq/wordPositions, seq%wordPositions
+		if words := (end - seq) / wordPositions; bit == 0 && words > 0 {
+			t.takeWords(r.lane, index, index+words)
+			t.putWords(failedBlock{r.lane, index, index + words, failedWord{-(code & 1), -(code >> 1)}})
+			seq += words * wordPositions
+			continue
+		}
 		n := min(wordPositions-bit, end-seq)
 		mask := (uint64(1)<<n - 1) << bit
-		word := t.takeWord(r.lane, index)
-		t.putWord(r.lane, index, failedWord{word[0]&^mask | mask*(code&1), word[1]&^mask | mask*(code>>1)})
+		word := t.takeWords(r.lane, index, index+1)
+		word = failedWord{word[0]&^mask | mask*(code&1), word[1]&^mask | mask*(code>>1)}
+		t.putWords(failedBlock{r.lane, index, index + 1, word})
 		seq += n
 	}
 }
 
-// takeWord removes a word from its block, and returns it.
-func (t *failedSet) takeWord(lane int64, index uint64) failedWord {
-	b, tree := t.blockAt(lane, index), sorted.AsTree(t.blocks)
-	if b.hi == 0 {
-		return failedWord{}
+// takeWords removes the words [lo, hi) of a lane from their blocks, and returns the last one that a block had.
+func (t *failedSet) takeWords(lane int64, lo, hi uint64) (last failedWord) {
+	tree := sorted.AsTree(t.blocks)
+	for {
+		var b failedBlock
+		tree.Ascend(failedBlock{lane: lane, hi: lo + 1}, func(next failedBlock) bool {
+			b = next
+			return false
+		})
+		if b.hi == 0 || b.lane != lane || b.lo >= hi {
+			return last
+		}
+		tree.Delete(b)
+		if b.lo < lo {
+			tree.Set(failedBlock{lane, b.lo, lo, b.word})
+		}
+		t.n -= (min(b.hi, hi) - max(b.lo, lo)) * b.word.count()
+		last = b.word
+		if hi < b.hi {
+			tree.Set(failedBlock{lane, hi, b.hi, b.word})
+		}
+		if hi <= b.hi {
+			return last
+		}
 	}
-	tree.Delete(b)
-	if b.lo < index {
-		tree.Set(failedBlock{lane, b.lo, index, b.word})
-	}
-	if index+1 < b.hi {
-		tree.Set(failedBlock{lane, index + 1, b.hi, b.word})
-	}
-	t.n -= b.word.count()
-	return b.word
 }
 
-// putWord inserts a word that no block has, and joins it with equal neighbors.
-func (t *failedSet) putWord(lane int64, index uint64, word failedWord) {
-	if word.count() == 0 {
+// putWords inserts words that no block has, and joins them with equal neighbors.
+func (t *failedSet) putWords(b failedBlock) {
+	if b.word.count() == 0 {
 		return
 	}
-	b, tree := failedBlock{lane, index, index + 1, word}, sorted.AsTree(t.blocks)
-	if before, _ := tree.Get(failedBlock{lane: lane, hi: index}); before.word == word {
+	t.n += (b.hi - b.lo) * b.word.count()
+	tree := sorted.AsTree(t.blocks)
+	if before, _ := tree.Get(failedBlock{lane: b.lane, hi: b.lo}); before.word == b.word {
 		tree.Delete(before)
 		b.lo = before.lo
 	}
-	if after := t.blockAt(lane, index+1); after.word == word {
+	if after := t.blockAt(b.lane, b.hi); after.word == b.word {
 		b.hi = after.hi // Set replaces it
 	}
 	tree.Set(b)
-	t.n += word.count()
 }
 
 // ascend visits the messages from a position on, also those of later lanes. The set must not change meanwhile.

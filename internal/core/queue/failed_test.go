@@ -85,7 +85,23 @@ func TestAMillionFailedMessagesNeedNoMemoryEach(t *testing.T) {
 		require.EqualValues(t, api.MaxFailedPerChange, s.Ready(now))
 		require.Less(t, s.ages.weight(), restartsPerRetention, "a redrive needs no record for each message")
 		require.Equal(t, s.failed.first(0), next.Seq)
-		s.Expire(api.NewestLevel, &command.Expire{Watermarks: []command.LaneWatermarks{{Low: math.MaxUint64}}, FailedBefore: math.MaxInt64})
+		expire := &command.Expire{Watermarks: []command.LaneWatermarks{{Low: math.MaxUint64}}, FailedBefore: math.MaxInt64}
+		s.Expire(api.NewestLevel, expire)
+		require.EqualValues(t, api.MaxFailedPerChange, s.Failed(), "the redriven messages fail again")
+		s.Expire(api.NewestLevel, expire)
 		require.Zero(t, s.Backlog())
 	}
+}
+
+func TestABacklogFailsInOneStep(t *testing.T) {
+	const messages = 1 << 40 // the test would never end if it took a step for each word
+	s := New(0, api.ShardAttributes{VisibilityTimeout: time.Minute, MsgRetention: time.Hour})
+	s.Arrive(0, messages)
+	s.Receive(api.NewestLevel, 1, &api.Receive{Max: 1}, nil)
+	expire := &command.Expire{Watermarks: []command.LaneWatermarks{{Low: messages}}, RecordAges: true, FailedBefore: 1}
+	s.Expire(api.NewestLevel, expire)
+	require.EqualValues(t, messages, s.Failed())
+	expire.FailedBefore = math.MaxInt64
+	s.Expire(api.NewestLevel, expire)
+	require.Zero(t, s.Backlog())
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
-// The retention of a subscription's message restarts when it fails, and when it is redriven. A time for each message
-// would take too much memory. So times are rounded up, and a record also covers the positions between its messages.
-// Both can only keep a message longer.
+// The retention of a subscription's message begins again when it fails, and when it is redriven. That is a retention
+// restart. A time for each message would take too much memory. So times are rounded up, and a record also covers the
+// positions between its messages. Both can only keep a message longer.
 
 // restart says that the retention of a lane's positions [lo, hi) began again at a time.
 //
@@ -23,6 +23,8 @@ type restart struct {
 	lane int64
 	span
 	at int64 // 0 only in a result of ages.pieces: these positions have no restart
+
+	redriven bool // it also applies to the messages that are not failed
 }
 
 // restartsPerRetention is the number of different times within one retention period, and so about the number of
@@ -76,6 +78,7 @@ func (a *ages) pieces(lane int64, lo, hi uint64) iter.Seq[restart] {
 			default:
 				piece.hi = min(hi, r.hi)
 				piece.at = r.at
+				piece.redriven = r.redriven
 			}
 			if !yield(piece) {
 				return
@@ -95,16 +98,16 @@ func (a *ages) cut(lane int64, lo, hi uint64) {
 		tree := sorted.AsTree(a.restarts)
 		tree.Delete(r)
 		if r.lo < lo {
-			tree.Set(restart{lane, span{r.lo, lo}, r.at})
+			tree.Set(restart{lane, span{r.lo, lo}, r.at, r.redriven})
 		}
 		if hi < r.hi {
-			tree.Set(restart{lane, span{hi, r.hi}, r.at})
+			tree.Set(restart{lane, span{hi, r.hi}, r.at, r.redriven})
 		}
 	}
 }
 
 // restartRetention makes the retention of messages begin now, if the shard records ages.
-func (s *Shard) restartRetention(lane int64, p span) {
+func (s *Shard) restartRetention(lane int64, p span, redriven bool) {
 	a := s.ages
 	if a == nil {
 		return
@@ -113,26 +116,31 @@ func (s *Shard) restartRetention(lane int64, p span) {
 		a.restarts = newRestarts()
 	}
 	step := max(s.attributes.Value().MsgRetention.Milliseconds()/restartsPerRetention, 1)
-	r := restart{lane, p, (s.now/step + 1) * step}
+	r := restart{lane, p, (s.now/step + 1) * step, redriven}
 	a.cut(lane, p.lo, p.hi)
 	tree := sorted.AsTree(a.restarts)
-	for { // a restart without failed messages is mostly a remainder, which would keep the others from joining
+	for {
 		previous, found := a.restartBelow(lane, r.lo)
-		if !found || (previous.at != r.at && s.failed.within(previous.lane, previous.span)) {
+		// Without failed messages, what the cut has left below r would only keep the others from joining.
+		isRemainder := found && previous.hi == r.lo && !s.failed.within(lane, previous.span)
+		if !found || (previous.at != r.at && !isRemainder) {
 			break
 		}
 		tree.Delete(previous)
 		r.lo = previous.lo
+		r.redriven = r.redriven || previous.redriven
 	}
 	if next, found := a.restartFrom(lane, r.hi); found && next.at == r.at {
 		r.hi = next.hi // Set replaces it
+		r.redriven = r.redriven || next.redriven
 	}
 	tree.Set(r)
 }
 
-// RestartedAt returns when the retention of a message began again, or 0. The time may be slightly in the future.
+// RestartedAt returns when a redrive restarted the retention of a message that is not failed, or 0. The time may be
+// slightly in the future.
 func (s *Shard) RestartedAt(at command.LaneSeq) int64 {
-	if r, found := s.ages.restartFrom(at.Lane, at.Seq); found && r.lo <= at.Seq {
+	if r, found := s.ages.restartFrom(at.Lane, at.Seq); found && r.lo <= at.Seq && r.redriven {
 		return r.at
 	}
 	return 0
@@ -142,7 +150,7 @@ func (s *Shard) RestartedAt(at command.LaneSeq) int64 {
 // position behind those messages, or the tail.
 func (s *Shard) PendingAfterRestart(l *LaneInfo) uint64 {
 	r, found := s.ages.restartFrom(l.Lane, l.Cursor)
-	if !found || r.lo > l.Cursor {
+	if !found || r.lo > l.Cursor || !r.redriven {
 		return l.Cursor
 	}
 	if skip := s.findLane(l.Lane).skip(); skip.has(r.hi) {
@@ -151,16 +159,22 @@ func (s *Shard) PendingAfterRestart(l *LaneInfo) uint64 {
 	return r.hi
 }
 
-// retentionEnded is the failure of a message that was still being retried.
-var retentionEnded = command.Fail{Reason: api.DiscardUndeliverable, Cause: "the retention ended during the retries"}
+// retentionEnded is the failure of a message that has waited for its endpoint throughout its retention.
+var retentionEnded = command.Fail{Reason: api.DiscardUndeliverable, Cause: "the retention ended before the delivery"}
+
+// isDelivering reports whether a subscription has messages that were given to its endpoint, and not accepted yet.
+func (s *Shard) isDelivering() bool {
+	return s.failed != nil || s.flights.len() > 0 || s.returned.n > 0
+}
 
 // expireFailed expires the lane's failed messages below low whose retention began at or before the time before, and
-// ends those restarts for all other messages too. A message that failed before the shard recorded ages fails now.
+// ends those restarts for all other messages too. If a message failed before the shard recorded ages, its retention
+// restarts now.
 func (s *Shard) expireFailed(l *lane, low uint64, before int64) {
 	for piece := range s.ages.pieces(l.id, l.low, low) {
 		switch {
 		case piece.at == 0 && s.failed.within(l.id, piece.span):
-			s.restartRetention(l.id, s.failed.bounds(l.id, piece.span))
+			s.restartRetention(l.id, s.failed.bounds(l.id, piece.span), false)
 		case piece.at != 0 && piece.at <= before:
 			s.removeFailed(api.Span{Lane: l.id, Seq: piece.lo, N: piece.hi - piece.lo}, event.Expired)
 			s.ages.cut(l.id, piece.lo, piece.hi)
@@ -168,9 +182,9 @@ func (s *Shard) expireFailed(l *lane, low uint64, before int64) {
 	}
 }
 
-// firstRedriven returns the position of the lane's first message below limit that is not failed and has a restart, or
-// limit. Expiry waits there, so the later messages are kept until that one has left or its retention has ended.
-// oldest is the position of the first message that is not failed, if that is below first.
+// firstRedriven returns the position of the lane's first message below limit that is not failed and may have been
+// redriven, or limit. Expiry waits there, so the later messages are kept until that one has left or its retention has
+// ended. oldest is the position of the first message that is not failed, if that is below first.
 func (s *Shard) firstRedriven(l *lane, limit uint64) (first, oldest uint64) {
 	first, oldest = limit, limit
 	see := func(p span) {
@@ -178,8 +192,11 @@ func (s *Shard) firstRedriven(l *lane, limit uint64) (first, oldest uint64) {
 			return
 		}
 		oldest = min(oldest, p.lo)
-		if r, found := s.ages.restartFrom(l.id, p.lo); found && r.lo < p.hi {
-			first = min(first, max(r.lo, p.lo))
+		for piece := range s.ages.pieces(l.id, p.lo, min(p.hi, first)) {
+			if piece.redriven {
+				first = piece.lo
+				return
+			}
 		}
 	}
 	see(span{l.cursor, l.tail})
@@ -227,7 +244,7 @@ func (s *Shard) RestartsBelow(lane int64, low uint64, before int64) Restarts {
 
 // appendRestarts appends the restarts to a snapshot:
 //
-//	n, n × (lane - previous, lo, hi - lo, at)
+//	n, n × (lane - previous, lo, hi - lo, at, redriven)
 func (a *ages) appendRestarts(b []byte) []byte {
 	b = appendNumbers(b, uint64(a.weight()))
 	if a.restarts == nil {
@@ -235,7 +252,7 @@ func (a *ages) appendRestarts(b []byte) []byte {
 	}
 	lane := int64(0)
 	sorted.AsTree(a.restarts).Scan(func(r restart) bool {
-		b = appendNumbers(b, uint64(r.lane-lane), r.lo, r.hi-r.lo, uint64(r.at))
+		b = appendBool(appendNumbers(b, uint64(r.lane-lane), r.lo, r.hi-r.lo, uint64(r.at)), r.redriven)
 		lane = r.lane
 		return true
 	})
@@ -244,10 +261,11 @@ func (a *ages) appendRestarts(b []byte) []byte {
 
 func (a *ages) readRestarts(in *codec.Reader) {
 	var last restart
-	for n := in.Count(4); n > 0; n-- {
+	for n := in.Count(5); n > 0; n-- {
 		r := restart{lane: last.lane + int64(in.UpTo(math.MaxInt64)), lo: sum(in, 0)}
 		r.hi = sum(in, r.lo)
 		r.at = in.Int()
+		r.redriven = in.Bool()
 		ascends := r.lane > last.lane || (r.lane == last.lane && r.lo >= last.hi)
 		if !ascends || r.hi <= r.lo || r.at <= 0 {
 			in.Fail()

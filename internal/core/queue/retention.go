@@ -90,10 +90,20 @@ func (s *Shard) livePositions(l *lane, from uint64, flightsOf flightFinder) span
 	return newSpans(list)
 }
 
+// expiryRules are the rules for the messages of a subscription that records ages. The zero value expires all messages.
+type expiryRules struct {
+	failedBefore int64 // see command.Expire
+	fails        bool  // messages that wait for the endpoint fail instead of expiring
+}
+
 // Expire raises the watermarks of lanes. It ignores lanes that do not exist, and never lowers a watermark.
 func (s *Shard) Expire(level api.SetLevel, c *command.Expire) {
 	if c.RecordAges {
 		s.RecordAges()
+	}
+	rules := expiryRules{failedBefore: c.FailedBefore, fails: c.FailedBefore != 0 && s.isDelivering()}
+	if s.ages == nil {
+		rules = expiryRules{}
 	}
 	for _, m := range c.Watermarks {
 		l := s.writableLane(m.Lane)
@@ -105,7 +115,7 @@ func (s *Shard) Expire(level api.SetLevel, c *command.Expire) {
 		}
 		before := l.pending()
 		undelivered := before + l.live
-		failed := s.raiseLow(l, min(m.Low, l.tail), c.FailedBefore)
+		failed := s.raiseLow(l, min(m.Low, l.tail), rules)
 		s.countExpiredCopies(l.id, undelivered-l.pending()-l.live-failed)
 		if s.rewindEnabled() {
 			s.raiseFloor(l, min(m.Floor, l.cursor))
@@ -122,15 +132,14 @@ func (s *Shard) Expire(level api.SetLevel, c *command.Expire) {
 	}
 }
 
-// raiseLow expires all messages below low, except the dead letters that expireLive keeps. For failedBefore, see
-// command.Expire. It returns the number of messages that have failed instead.
-func (s *Shard) raiseLow(l *lane, low uint64, failedBefore int64) (failed uint64) {
+// raiseLow expires all messages below low, except the dead letters that expireLive keeps. It returns the number of
+// messages that have failed instead.
+func (s *Shard) raiseLow(l *lane, low uint64, rules expiryRules) (failed uint64) {
 	if low <= l.low {
 		return 0
 	}
-	restarts := s.ages != nil && failedBefore != 0
-	if restarts {
-		s.expireFailed(l, low, failedBefore)
+	if rules.failedBefore != 0 {
+		s.expireFailed(l, low, rules.failedBefore)
 		low, _ = s.firstRedriven(l, low)
 	} else {
 		s.removeFailed(api.Span{Lane: l.id, N: low}, event.Expired)
@@ -138,9 +147,13 @@ func (s *Shard) raiseLow(l *lane, low uint64, failedBefore int64) (failed uint64
 	l.low = low
 	failed = s.failed.len()
 	if l.live > 0 && l.oldest < low {
-		s.expireLive(l, low, restarts)
+		s.expireLive(l, low, rules.fails)
 	}
-	if l.cursor < low {
+	switch {
+	case l.cursor >= low:
+	case rules.fails:
+		s.failPending(l, low)
+	default:
 		s.reportPending(event.Expired, l, l.cursor, low)
 		l.seek(low)
 	}
@@ -151,16 +164,26 @@ func (s *Shard) raiseLow(l *lane, low uint64, failedBefore int64) (failed uint64
 	return s.failed.len() - failed
 }
 
+// failPending makes the lane's pending messages below limit failed messages.
+func (s *Shard) failPending(l *lane, limit uint64) {
+	pending := l.skip().gaps(l.cursor, limit)
+	l.seek(limit)
+	for _, p := range pending.list {
+		l.addLive(p.lo, p.hi-p.lo)
+		s.fail(run{lane: l.id, seq: p.lo, n: p.hi - p.lo}, &retentionEnded)
+	}
+}
+
 // expireLive expires the in-flight, returned and dead messages below low. If a dead letter must be kept, l.low stops
-// there. The floor still rises, so no rewind restores the expired messages behind it. With failRetried, a message
-// that has had an attempt fails instead.
-func (s *Shard) expireLive(l *lane, low uint64, failRetried bool) {
+// there. The floor still rises, so no rewind restores the expired messages behind it. With fails, the in-flight
+// and returned messages fail instead.
+func (s *Shard) expireLive(l *lane, low uint64, fails bool) {
 	expire := func(r run) {
 		s.report(event.Expired, r)
 		l.removeLive(r.seq, r.n)
 	}
 	failOrExpire := func(r run) {
-		if failRetried && r.count > 0 {
+		if fails {
 			s.fail(r, &retentionEnded)
 		} else {
 			expire(r)
@@ -175,7 +198,7 @@ func (s *Shard) expireLive(l *lane, low uint64, failRetried bool) {
 	slices.SortFunc(ended, flightRef.compare) // flightsOf may use a different order on each replica, but the events must be equal
 	for _, ref := range ended {
 		f := s.removeFlight(ref.counter)
-		failOrExpire(run{lane: f.lane, seq: f.seq, n: 1, count: f.count})
+		failOrExpire(run{lane: f.lane, seq: f.seq, n: 1})
 	}
 	s.returned.below(l.id, low, failOrExpire)
 	if l.live > 0 {

@@ -10,8 +10,8 @@ import (
 // Interval is the time [From, Until), in milliseconds.
 type Interval struct{ From, Until int64 }
 
-// Stops lists the intervals in which messages did not age, oldest first. They do not overlap, and only the last one can
-// be ongoing. A list is never modified in place.
+// Stops lists retention stops, the intervals in which messages did not age, oldest first. They do not overlap, and only
+// the last one can be ongoing. A list is never modified in place.
 type Stops []Interval
 
 const (

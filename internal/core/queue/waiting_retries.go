@@ -4,7 +4,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// A message in the pause of a backoff is in flight, but occupies no consumer. So a queue's fair share ignores it.
+// A message in its retry delay is in flight, but occupies no consumer. So a queue's fair share ignores it.
 //
 // No operation marks the start of a pause, and a rank that depended on the time of its calculation would differ between
 // replicas. So a receive with api.QueueFairness gives the flag excused to flights whose lock has ended, in the order of

@@ -64,7 +64,7 @@ func archiveInUse(t *api.Topic) *awscall.Error {
 		how = "run: cmq topic set " + t.Name + " --rewind 0s"
 	}
 	return invalidState.With("Invalid state: Cannot delete a topic with an ArchivePolicy. "+
-		"To delete its archived messages first, %s", how)
+		"First delete its archived messages: %s", how)
 }
 
 // showArchive adds the attributes about the rewind window to those that are stored.

@@ -51,10 +51,10 @@ func TestPushesAreRetriedAsUsualAfterALongPause(t *testing.T) {
 	})
 }
 
-// An open circuit leaves most messages far from their last attempt when the retention ends.
+// An open circuit leaves most messages without any attempt when the retention ends.
 func TestOutageThatOutlastsTheRetentionLeavesFailedMessages(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		const messages = 20
+		const messages = 90
 		c := startSNSTopic(t, shortRetention(), nodetest.AllowLoopback)
 		var status atomic.Int64
 		status.Store(http.StatusServiceUnavailable)
@@ -66,7 +66,7 @@ func TestOutageThatOutlastsTheRetentionLeavesFailedMessages(t *testing.T) {
 			id = c.publish(fmt.Sprint(i), api.MessageAttributes{}).IDs[0]
 		}
 		c.awaitFailed(messages)
-		require.Equal(t, "failed undeliverable: the retention ended during the retries", c.lastStep(id))
+		require.Equal(t, "failed undeliverable: the retention ended before the delivery", c.lastStep(id))
 		for len(requests) > 0 {
 			<-requests
 		}

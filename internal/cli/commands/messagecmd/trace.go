@@ -61,7 +61,7 @@ func Trace(a *app.App) *cobra.Command {
 			if len(t.Events) == 0 {
 				return fmt.Errorf("no trace of message %s in the queues and topics that this key may see. Check that this is the message id, and not the "+
 					"receipt handle. A trace is kept for the retention of its queue. A paused or failed message "+
-					"can outlast it; look for it with cmq queue peek or cmq subscription peek. "+
+					"can stay longer; look for it with cmq queue peek or cmq subscription peek. "+
 					"Of a deleted queue, only the discard of its last messages is shown", id)
 			}
 			return showTrace(a, id, t)
