@@ -86,4 +86,8 @@ func TestClusterWithoutAMajority(t *testing.T) {
 	v := c.newPageRequest(w, r)
 	v.operator = key
 	require.ErrorContains(t, v.finalize(), "when they have a leader: 1")
+
+	delete(answers, adminapi.FinalizeUpgrade.Path)
+	v.showError(v.finalize())
+	require.Equal(t, http.StatusBadGateway, w.Code, "a proxy would repeat a 503, although the change may have been made")
 }

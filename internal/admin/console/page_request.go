@@ -240,6 +240,9 @@ func (v *pageRequest) showError(err error) {
 	switch {
 	case errors.As(err, &byAdmin):
 		status, key = byAdmin.Status, "error.operator"
+		if status == http.StatusServiceUnavailable { // the change may have been made, and a proxy would repeat a 503
+			status = http.StatusBadGateway
+		}
 	case errors.As(err, &denied):
 		status, key = http.StatusForbidden, "error.denied"
 	case refusal.Is(api.ErrQueueNotExist):

@@ -36,6 +36,7 @@ type call struct {
 	foreignPage bool // see auth.Request.ForeignPage
 	panicked    bool // the handler panicked, so other goroutines may still refer to the call, and it is not reused
 	unavailable bool // the response tells the client to try another server
+	proxied     bool // the request has X-Forwarded-For
 	sent        bool
 	code        int // api.Error.Module of the response; 0: success
 }
@@ -66,6 +67,7 @@ func (s *Server) newCall(peer httpcall.Peer, r *http1.Request) *call {
 	c.acquireScratch()
 	c.method, c.host, c.path, c.query, c.body, c.encoded = r.Method, r.Host, r.Path, r.Query, r.Body, r.Encoded
 	c.headers = r.Headers
+	c.proxied = len(r.ForwardedFor) > 0
 	return c
 }
 

@@ -237,3 +237,19 @@ func TestBodyMemory(t *testing.T) {
 		r.want(answer, want)
 	}
 }
+
+func TestUnavailableNodeSendsOnlyProxiesOfApi3Elsewhere(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.Unavailable = func() bool { return true } })
+	for forwardedFor, want := range map[string]int{"": http.StatusOK, "192.0.2.1": http.StatusServiceUnavailable} {
+		request := httptest.NewRequest("POST", "/", strings.NewReader("{}"))
+		request.Header.Set("X-TC-Action", "DescribeQueueDetail")
+		request.Header.Set("Authorization", "TC3-HMAC-SHA256 any")
+		if forwardedFor != "" {
+			request.Header.Set("X-Forwarded-For", forwardedFor)
+		}
+		answer := httptest.NewRecorder()
+		r.server.ServeHTTP(answer, request)
+		require.Equal(t, want, answer.Code)
+		require.Contains(t, answer.Body.String(), `"Code":"ResourceUnavailable"`)
+	}
+}

@@ -136,11 +136,17 @@ func (c *call) unix(name string, t time.Time) { c.number(name, max(0, t.Unix()))
 // If this node is unavailable, the status is 503. The published service reports errors with status 200, so clients never fail over
 // on that status. On any other status, proxies and all clients that can fail over do so. "Retry-After: 0" makes some clients retry
 // by themselves, and closing the connection lets a client behind a load balancer reach another node.
+//
+// Clients of API 3.0 read an error only with status 200. They get 503 only behind an HTTP proxy, which then tries another node.
 func (c *call) send(flush bool) error {
 	c.sent = true
 	c.count()
 	if c.api3 != nil {
-		return c.WriteResponse(http.StatusOK, "Content-Type: "+api3Type+"\r\n", c.api3.response(c), flush)
+		status := http.StatusOK
+		if c.proxied && c.api3.refusal.Equal(api.ErrTryAnotherNode) {
+			status = http.StatusServiceUnavailable
+		}
+		return c.WriteResponse(status, "Content-Type: "+api3Type+"\r\n", c.api3.response(c), flush)
 	}
 	c.out = append(c.out, '}')
 	if c.unavailable {

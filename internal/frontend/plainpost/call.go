@@ -129,7 +129,11 @@ func (c *call) failureOf(err error) *failure {
 		c.LogFailure(err)
 	}
 	refusal = c.Advise(c.config.Backend, refusal)
-	return &failure{statusOf(refusal), refusal.Reason, c.textOf(refusal), max(refusal.RetryAfter, time.Second)}
+	status := statusOf(refusal)
+	if internal || api.EffectOf(err) != api.EffectNone { // never 503, which a proxy passes to another node
+		status = http.StatusInternalServerError
+	}
+	return &failure{status, refusal.Reason, c.textOf(refusal), max(refusal.RetryAfter, time.Second)}
 }
 
 // report tells the owner about the failure f of this request, because nobody may read the sender's responses.

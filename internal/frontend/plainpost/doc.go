@@ -6,8 +6,9 @@
 //	Authorization: Basic BASE64(ID:SECRET), or Bearer ID:SECRET
 //
 // Such a program reads only the status. So 200 means that the message is stored (or, with unmatched=accept, filtered),
-// 429 and 503 that the request should be repeated, and any other status that it must be corrected. The secret crosses
-// the network and is kept in other people's systems, so only the keys of senders are accepted; see policy.Sender.
+// 429 and 503 that nothing was stored and the request should be repeated, 500 that the outcome is unknown, and any
+// other status that the request must be corrected. The secret crosses the network and is kept in other people's
+// systems, so only the keys of senders are accepted; see policy.Sender.
 //
 // The other protocols on the port accept any path, and ignore an Authorization header that a gateway has added. So
 // neither the path nor the header alone selects this front end; recognize.go has the rules. Package cmqhttp calls it.

@@ -31,7 +31,7 @@ func (f *failure) headers() string {
 		return "WWW-Authenticate: Basic realm=\"cmq\"\r\n"
 	case http.StatusMethodNotAllowed:
 		return "Allow: POST\r\n"
-	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
+	case http.StatusTooManyRequests, http.StatusInternalServerError, http.StatusServiceUnavailable:
 		return fmt.Sprintf("Retry-After: %d\r\n", int64((f.retryAfter+time.Second-1)/time.Second))
 	}
 	return ""
@@ -128,11 +128,11 @@ func (c *call) kind() string {
 	return "queue"
 }
 
-// statusOf returns the status for an error of CMQ's API. An error that is not known to be permanent makes the sender
+// statusOf returns the status for a refusal without effect. An error that is not known to be permanent makes the sender
 // repeat its request.
 //
-// A limit gets 429, although some senders repeat only after a 5xx. Proxies avoid a node that has answered 503, so one
-// full queue would take all nodes away from all clients.
+// A limit gets 429, although some senders repeat only after a 5xx. Some proxies avoid a node that has answered 503, so
+// one full queue would take all nodes away from all clients.
 func statusOf(refusal *api.Error) int {
 	switch {
 	case refusal.Unavailable(), refusal.Equal(api.ErrUpgradePending):

@@ -246,7 +246,7 @@ func TestTemporaryFailuresAskForARepetition(t *testing.T) {
 	for err, status := range map[error]int{
 		api.ErrHeapFull: 429, api.ErrTooMany: 429, api.ErrDedupFull: 429,
 		api.ErrDiskFull: 503, api.ErrMemoryFull: 503, api.ErrSiteDown: 503, api.ErrUpgradePending: 503,
-		io.ErrUnexpectedEOF: 503,
+		io.ErrUnexpectedEOF: 500, api.ErrInternal: 500, // a proxy would repeat a 503, and store the message twice
 	} {
 		r.fake.Fail(err)
 		p := r.post(toQueue, "x")
