@@ -32,8 +32,10 @@ frontend clients
 backend nodes
     balance leastconn
     option httpchk GET /readyz
-    option redispatch
-    retry-on conn-failure
+    option redispatch 1
+    option http-buffer-request
+    retries 2
+    retry-on conn-failure 503
     default-server check inter %dms fall 1 rise 1
 `
 

@@ -64,19 +64,24 @@ type server struct {
 }
 
 func startServer(t *testing.T, config string, requireTLS bool) *server {
-	s := &server{certificates: t.TempDir()}
+	s := new(server)
 	if requireTLS {
-		runCommand(t, "cert", "ca", "--dir", s.certificates)
-		runCommand(t, "cert", "server", loopback.Host(), "cmq.example.com", "--dir", s.certificates)
-		authority, err := os.ReadFile(filepath.Join(s.certificates, "ca.pem"))
-		require.NoError(t, err)
-		s.clientTLS = &tls.Config{RootCAs: x509.NewCertPool()}
-		require.True(t, s.clientTLS.RootCAs.AppendCertsFromPEM(authority))
+		s.createCertificates(t)
 		config += fmt.Sprintf("tls: {cert_file: %[1]s/server.pem, key_file: %[1]s/server-key.pem, required: true}\n", s.certificates)
 	}
 	s.cluster = cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1, Config: config + "storage: {segment_bytes: 1MiB}"})
 	s.Node = s.cluster.Nodes[0]
 	return s
+}
+
+func (s *server) createCertificates(t *testing.T) {
+	s.certificates = t.TempDir()
+	runCommand(t, "cert", "ca", "--dir", s.certificates)
+	runCommand(t, "cert", "server", loopback.Host(), "cmq.example.com", "--dir", s.certificates)
+	authority, err := os.ReadFile(filepath.Join(s.certificates, "ca.pem"))
+	require.NoError(t, err)
+	s.clientTLS = &tls.Config{RootCAs: x509.NewCertPool()}
+	require.True(t, s.clientTLS.RootCAs.AppendCertsFromPEM(authority))
 }
 
 func runCommand(t *testing.T, args ...string) string {

@@ -4,16 +4,13 @@ package proxy
 
 import (
 	"encoding/csv"
+	"errors"
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -21,19 +18,11 @@ import (
 
 	"github.com/opencmq/cmq/test/support/cluster"
 	"github.com/opencmq/cmq/test/support/loopback"
+	"github.com/opencmq/cmq/test/support/proxies"
 )
 
 // waitTimeout limits every wait for a process.
 const waitTimeout = time.Minute
-
-// recipe returns the first code block below a heading of the manual.
-func recipe(t *testing.T, page, heading string) string {
-	text, err := os.ReadFile(filepath.Join("../../docs", page))
-	require.NoError(t, err)
-	block := regexp.MustCompile("(?ms)^###? " + regexp.QuoteMeta(heading) + "\n.*?^```\\w*\n(.*?)^```$").FindSubmatch(text)
-	require.NotNil(t, block, "%s has no code block below the heading %q", page, heading)
-	return string(block[1])
-}
 
 // frontend maps each port on which a recipe listens to the address that the test uses instead.
 type frontend map[string]string
@@ -68,9 +57,7 @@ func reserve(t *testing.T) string {
 func startHAProxy(t *testing.T, s *server, config string) frontend {
 	config, front := s.localize(t, config)
 	stats := reserve(t)
-	file := filepath.Join(t.TempDir(), "haproxy.cfg")
-	require.NoError(t, os.WriteFile(file, []byte("global\n    maxconn 100\n    stats socket ipv4@"+stats+"\n"+config), 0o600))
-	startProgram(t, front, "haproxy", "-db", "-f", file)
+	awaitListening(t, front, proxies.HAProxy(t, "    stats socket ipv4@"+stats+"\n"+config))
 	require.NoError(t, cluster.Eventually(waitTimeout, func() error { return checksPassed(stats) }))
 	return front
 }
@@ -97,57 +84,20 @@ func checksPassed(statsAddr string) error {
 	return nil
 }
 
-// nginxFrame keeps all files of nginx in its prefix directory, so that it runs without root.
-const nginxFrame = `daemon off;
-pid nginx.pid;
-error_log stderr;
-events {}
-http {
-    access_log off;
-    client_body_temp_path body;
-    proxy_temp_path proxy;
-    fastcgi_temp_path fastcgi;
-    uwsgi_temp_path uwsgi;
-    scgi_temp_path scgi;
-%s
-}
-`
-
-// startNginx runs a configuration for the http block. If the test runs as root, the workers of nginx run as the user nobody.
+// startNginx runs a configuration for the http block.
 func startNginx(t *testing.T, s *server, config string) frontend {
 	config, front := s.localize(t, config)
-	dir, err := os.MkdirTemp("", "cmq-nginx") // the workers could not enter t.TempDir
-	require.NoError(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	require.NoError(t, os.Chmod(dir, 0o755))
-	file := filepath.Join(dir, "nginx.conf")
-	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, nginxFrame, config), 0o600))
-	startProgram(t, front, "nginx", "-e", "stderr", "-p", dir, "-c", file)
+	awaitListening(t, front, proxies.Nginx(t, config))
 	return front
 }
 
-// startProgram returns when the program accepts connections. It ends with the test.
-func startProgram(t *testing.T, front frontend, name string, args ...string) {
-	path, err := exec.LookPath(name)
-	if err != nil {
-		path, err = exec.LookPath("/usr/sbin/" + name) // only root has this directory in PATH
-	}
-	require.NoError(t, err, "install the Debian package %s, as .ci/run does", name)
-	cmd := exec.CommandContext(t.Context(), path, args...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // SIGKILL would leave the workers of nginx running
-	cmd.Stderr = t.Output()
-	require.NoError(t, cmd.Start())
-	exited := make(chan struct{})
-	go func() {
-		cmd.Wait() // the signal is the expected result
-		close(exited)
-	}()
-	t.Cleanup(func() { <-exited })
+// awaitListening returns when the proxy accepts connections.
+func awaitListening(t *testing.T, front frontend, exited <-chan struct{}) {
 	for _, addr := range front {
 		require.NoError(t, cluster.Eventually(waitTimeout, func() error {
 			select {
 			case <-exited:
-				return cluster.Final(fmt.Errorf("%s has exited", name))
+				return cluster.Final(errors.New("the proxy has exited"))
 			default:
 			}
 			conn, err := net.Dial("tcp", addr)

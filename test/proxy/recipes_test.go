@@ -17,6 +17,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/iam/auth"
 	"github.com/opencmq/cmq/test/support/cluster"
+	"github.com/opencmq/cmq/test/support/proxies"
 )
 
 func TestRecipesForClients(t *testing.T) {
@@ -37,7 +38,7 @@ func TestRecipesForClients(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
 			s := startServer(t, row.config, row.requireTLS)
-			front := row.start(t, s, recipe(t, row.page, row.heading))
+			front := row.start(t, s, proxies.Recipe(t, row.page, row.heading))
 			separator := "://"
 			if row.requireTLS {
 				separator = "s://"
@@ -65,7 +66,7 @@ func TestRecipesForClients(t *testing.T) {
 func TestRecipeForTheConsole(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, trustProxy, false)
-	front := startNginx(t, s, "server {\nlisten 80;\n"+recipe(t, "guides/console.md", "Settings")+"}")
+	front := startNginx(t, s, "server {\nlisten 80;\n"+proxies.Recipe(t, "guides/console.md", "Settings")+"}")
 	checkConsole(t, s, "http://"+front["80"], "/queues/console/")
 }
 
@@ -174,7 +175,7 @@ const createOperatorKey = `{"do":"create","operator":true}`
 func TestRecipeForTheAdminAddress(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, trustProxy, false)
-	proxied := "http://" + startNginx(t, s, recipe(t, "operate/proxy.md", "The admin address"))["8673"]
+	proxied := "http://" + startNginx(t, s, proxies.Recipe(t, "operate/proxy.md", "The admin address"))["8673"]
 	remote := s.httpClient(t, new(host))
 
 	status, text := send(t, remote, http.MethodPost, proxied+"/cluster/keys", createOperatorKey)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/test/support/proxies"
 )
 
 // senderParameters returns the parameters that the guide's table gives for a sender.
@@ -38,14 +39,14 @@ func TestRecipesForSenders(t *testing.T) {
 	runCommand(t, "user", "create", "hook", "--admin", s.Admin)
 	runCommand(t, "user", "grant", "hook", "sender", "--admin", s.Admin)
 	key := strings.Fields(runCommand(t, "key", "create", "hook", "--admin", s.Admin)) // secret id ID secret key KEY
-	wechat := recipe(t, "guides/webhooks.md", "A sender without a key")
+	wechat := proxies.Recipe(t, "guides/webhooks.md", "A sender without a key")
 	wechat = strings.NewReplacer("SECRET_ID", key[2], "SECRET_KEY", key[5]).Replace(wechat)
 	locations := wechat
 	for _, name := range []string{"GitHub", "Stripe"} {
 		location := strings.Replace(wechat, "/hooks/wechat", "/hooks/"+name, 1)
 		locations += regexp.MustCompile(`keep=[^?]*`).ReplaceAllString(location, senderParameters(t, name))
 	}
-	config := strings.Replace(recipe(t, "operate/proxy.md", "nginx with TLS"), "location /", locations+"location /", 1)
+	config := strings.Replace(proxies.Recipe(t, "operate/proxy.md", "nginx with TLS"), "location /", locations+"location /", 1)
 	web := "https://" + startNginx(t, s, config)["7670"]
 	sdk, sender := s.sdk(t, new(host), web), s.httpClient(t, new(host))
 

@@ -250,6 +250,12 @@ var releaseTable = []group{
 				"TestEveryPairUnplugged", "TestZoneIsCutOff"),
 		},
 		{
+			name:  "balancers",
+			shows: "behind each balancer of the manual, one bad node fails few sends, and no send is stored twice",
+			needs: faultNeeds(needs{programs: balancerPrograms}), minutes: 2,
+			steps: faults("TestBalancersWithOneBadNode"),
+		},
+		{
 			name: "two-sites", shows: "two sites keep their guarantees through disasters, switchovers, partitions and a long outage",
 			needs: siteNeeds(needs{disk: testDisk(4, "CMQ_E2E_OUTAGE_MB")}), minutes: 7,
 			defaults: []string{

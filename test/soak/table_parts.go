@@ -12,8 +12,10 @@ var (
 	compiler = []program{{name: "gcc", debian: "gcc libc6-dev"}} // for the race detector
 
 	// integrationTools are the programs that test/compat and test/proxy run.
-	integrationTools = []program{
+	integrationTools = append([]program{
 		{name: "node", debian: "nodejs"}, {name: "npm", debian: "npm"}, {name: "curl", debian: "curl"}, {name: "openssl", debian: "openssl"},
+	}, balancerPrograms...)
+	balancerPrograms = []program{
 		{name: "haproxy", otherPath: "/usr/sbin/haproxy", debian: "haproxy"}, {name: "nginx", otherPath: "/usr/sbin/nginx", debian: "nginx"},
 	}
 )
