@@ -115,9 +115,9 @@ const (
 	// QueueFairness does not count the messages in the pause of a Backoff. The messages without a group id get at least
 	// a quarter of their priority's deliveries.
 	QueueFairness Fairness = 1 + iota
-	// SubscriptionFairness counts waiting retries, because failed attempts slow down the deliveries to all groups. For
-	// the same reason, the messages without a group id get their quarter only while they are at most half of the
-	// messages in flight.
+	// SubscriptionFairness gives them the same quarter, but counts waiting retries, because failed attempts slow down
+	// the deliveries to all groups. For the same reason, the leader logs the zero value instead while the messages
+	// without a group id fail.
 	SubscriptionFairness
 )
 

@@ -14,7 +14,7 @@ import (
 )
 
 // The oracle checks the rules of groups that the history cannot show: a key has one lane, no long poll ends empty while
-// a group is ready (G4), and the messages without a group id have their share (G5).
+// a group is ready (G4), and the messages without a group id have their share (G6).
 
 // checkOneLanePerKey reads the live messages of all groups from a replica's files, and checks that no key has messages in two lanes.
 // The caller must have checked that all messages are readable.
@@ -139,7 +139,7 @@ func (o *oracle) findReadyMessage(a *attempt) (ready *readyShard) {
 	return ready
 }
 
-// checkFairness checks G5 after some of the entries whose receives share the deliveries by the rules of a queue.
+// checkFairness checks G6 after some of the entries whose receives give the messages without a group id a share.
 func (o *oracle) checkFairness(p *replica, entry []byte) {
 	batch, err := command.Parse(entry)
 	if err != nil || !o.w.knobs.groups {
@@ -147,12 +147,12 @@ func (o *oracle) checkFairness(p *replica, entry []byte) {
 	}
 	for op, ops := (command.Op{}), batch.Ops(); ops.Next(&op); {
 		receive, ok := op.Call.(*api.Receive)
-		if !ok || receive.Schedule.Fairness != api.QueueFairness {
+		if !ok || receive.Schedule.Fairness == 0 {
 			continue
 		}
 		o.w.stats.hit("receives with a share for messages without a group")
 		if p.m.Broker().Index()%4 == 0 { // a copy of the state takes long
-			o.checkUngroupedShare(p, op.Shard)
+			o.checkUngroupedShare(p, op.Shard, receive.Schedule.Fairness)
 		}
 		return
 	}
@@ -160,12 +160,12 @@ func (o *oracle) checkFairness(p *replica, entry []byte) {
 
 // checkUngroupedShare adds a backlog to a copy of a shard, because the clients leave too little. It then receives all
 // messages, those of the normal priority first. While one without a group id is ready, at most four deliveries in a
-// row may go to groups (G5).
-func (o *oracle) checkUngroupedShare(p *replica, shard api.ShardID) {
+// row may go to groups (G6).
+func (o *oracle) checkUngroupedShare(p *replica, shard api.ShardID, fairness api.Fairness) {
 	b := p.m.Broker()
 	now := b.TimeOf(shard, b.Time())
 	normal := api.PrioritySet(0).With(api.PriorityNormal)
-	schedule := api.Schedule{RetriesFirst: true, Prefer: normal, Fairness: api.QueueFairness}
+	schedule := api.Schedule{RetriesFirst: true, Prefer: normal, Fairness: fairness}
 	o.walkShards(p, func(id api.ShardID, s *corequeue.Shard) {
 		if id != shard {
 			return
@@ -183,7 +183,7 @@ func (o *oracle) checkUngroupedShare(p *replica, shard api.ShardID) {
 				continue
 			}
 			if inRow > 4 {
-				o.w.violation("G5", "set %d: shard %d gives groups %d deliveries in a row, before a message without "+
+				o.w.violation("G6", "set %d: shard %d gives groups %d deliveries in a row, before a message without "+
 					"a group id", p.set, id, inRow)
 			}
 			inRow = 0

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // fairnessModel predicts which tenant each delivery of a queue serves. All tenants have a backlog, and the one named ""
@@ -106,4 +107,46 @@ func (m *fairnessModel) finish() {
 		l.end = m.now + lock
 	}
 	require.Nil(m.t, m.do(call).Errors[0])
+}
+
+// The model predicts when a subscription's leader withholds the quarter. A second replica is restored from its snapshot
+// at each step, so it has no results, and must still deliver alike.
+func TestUngroupedFailuresAgainstModel(t *testing.T) {
+	checkHistories(t, 60, func(rt *rapid.T) {
+		r := newSubscriptionRig(t)
+		for _, p := range []api.Priority{api.PriorityNormal, api.PriorityHigh} {
+			r.backlog(api.MessageKeys{Priority: p}, "ungrouped", 100)
+			r.tenants(1, 100, p)
+		}
+		var failed []bool // the results of the messages without a group id
+		for range rapid.IntRange(20, 90).Draw(rt, "steps") {
+			failures := 0
+			for _, f := range failed[max(len(failed)-8, 0):] {
+				if f {
+					failures++
+				}
+			}
+			fairness := r.b.Fairness(groupShard)
+			require.Equal(rt, failures < 3, fairness == api.SubscriptionFairness, "after %v", failed)
+
+			replica := &groupRig{rig: newRig(t), now: r.now}
+			replica.b = r.b
+			replica.restore()
+			d := r.do(fairReceive(fairness, 1)).Deliveries[0]
+			require.Equal(rt, d, replica.do(fairReceive(fairness, 1)).Deliveries[0])
+
+			handles := []api.Handle{d.Handle}
+			fails := rapid.Bool().Draw(rt, "fails")
+			if fails {
+				r.do(&api.ChangeVisibility{Handles: handles, Lock: time.Second, UntilRetry: true})
+			} else {
+				r.do(&api.Delete{Handles: handles})
+			}
+			isFailedRetry := fails && d.Count > 1
+			if r.names[command.LaneSeq{Lane: d.Lane, Seq: d.Seq}] == "ungrouped" && !isFailedRetry {
+				failed = append(failed, fails)
+			}
+			r.now += rapid.SampledFrom([]int64{0, 100, 1000}).Draw(rt, "later")
+		}
+	})
 }

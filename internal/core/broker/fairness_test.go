@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/command"
 )
 
 func withLongBackoff(a *api.ShardAttributes) { a.Backoff.Delay = 15 * time.Minute }
@@ -16,6 +17,17 @@ func withLongBackoff(a *api.ShardAttributes) { a.Backoff.Delay = 15 * time.Minut
 // fairReceive returns a receive as a leader logs it.
 func fairReceive(fairness api.Fairness, n int) *api.Receive {
 	return &api.Receive{Max: n, Schedule: api.Schedule{RetriesFirst: true, Fairness: fairness}}
+}
+
+// newSubscriptionRig returns a rig whose shard is a subscription.
+func newSubscriptionRig(t testing.TB) *groupRig {
+	r := newGroupRig(t, fair)
+	a, _, _ := r.b.Attributes(groupShard)
+	r.b = New(7)
+	r.do(&api.RaiseLevel{Level: api.NewestLevel})
+	subscriber := &api.Subscriber{Topic: theTopic.Shard(), Filter: api.FilterTags}
+	r.do(&api.OpenShard{Version: 1, Attributes: a, Subscriber: subscriber})
+	return r
 }
 
 // backlog sends n messages that all have the same name.
@@ -31,16 +43,42 @@ func (r *groupRig) consume(fairness api.Fairness, n int) map[string]int {
 		names := r.receive(fairReceive(fairness, 1))
 		require.Len(r.t, names, 1, "after %v", got)
 		got[names[0]]++
-		switch {
-		case names[0] != "fails":
-			r.delete(names...)
-		case fairness == api.SubscriptionFairness:
-			r.do(&api.ChangeVisibility{Handles: []api.Handle{r.handles["fails"]}, Lock: time.Hour, UntilRetry: true})
-		default:
+		if names[0] == "fails" {
 			r.relock("fails", 0)
+		} else {
+			r.delete(names...)
 		}
 	}
 	return got
+}
+
+// push makes rounds of concurrent attempts as a subscription's leader does, and counts the names. A round takes 100 ms.
+// The messages named "fails" are retried after the wait, and all others are deleted.
+func (r *groupRig) push(rounds, concurrency int, wait time.Duration) map[string]int {
+	got := map[string]int{}
+	for range rounds {
+		deliveries := slices.Clone(r.do(fairReceive(r.b.Fairness(groupShard), concurrency)).Deliveries)
+		require.Len(r.t, deliveries, concurrency, "after %v", got)
+		r.now += 100
+		for _, d := range deliveries {
+			name := r.names[command.LaneSeq{Lane: d.Lane, Seq: d.Seq}]
+			got[name]++
+			handles := []api.Handle{d.Handle}
+			if name == "fails" {
+				r.do(&api.ChangeVisibility{Handles: handles, Lock: wait, UntilRetry: true})
+			} else {
+				r.do(&api.Delete{Handles: handles})
+			}
+		}
+	}
+	return got
+}
+
+// tenants gives n groups a backlog of messages named "healthy".
+func (r *groupRig) tenants(n, each int, p api.Priority) {
+	for _, group := range numbered("healthy", n) {
+		r.backlog(api.MessageKeys{GroupID: group, Priority: p}, "healthy", each)
+	}
 }
 
 var kindsOfTenant = map[string]api.MessageKeys{
@@ -137,23 +175,76 @@ func TestRetryFlagChangesNothingInAFIFOQueue(t *testing.T) {
 func TestWaitingRetriesHoldAFailingTenantBackInASubscription(t *testing.T) {
 	for name, keys := range kindsOfTenant {
 		t.Run(name, func(t *testing.T) {
-			r := newGroupRig(t, fair)
+			r := newSubscriptionRig(t)
 			r.backlog(keys, "fails", 1000)
-			for _, group := range numbered("healthy", 3) {
-				r.backlog(api.MessageKeys{GroupID: group, Priority: keys.Priority}, "healthy", 1000)
-			}
-			require.Less(t, r.consume(api.SubscriptionFairness, 1000)["fails"], 15)
+			r.tenants(3, 1000, keys.Priority)
+			require.Less(t, r.push(1000, 1, time.Hour)["fails"], 15)
 		})
 	}
 }
 
-func TestUngroupedRetriesOfAllPrioritiesCountTogetherInASubscription(t *testing.T) {
-	r := newGroupRig(t, fair)
+func TestUngroupedFailuresOfAllPrioritiesCountTogetherInASubscription(t *testing.T) {
+	r := newSubscriptionRig(t)
 	for p := range api.Priority(api.Priorities) {
 		r.backlog(api.MessageKeys{Priority: p}, "fails", 1000)
-		r.backlog(api.MessageKeys{GroupID: "healthy", Priority: p}, "healthy", 1000)
+		r.tenants(1, 1000, p)
 	}
-	require.Less(t, r.consume(api.SubscriptionFairness, 1000)["fails"], 60)
+	require.Less(t, r.push(1000, 1, time.Hour)["fails"], 60)
+}
+
+// The retries are soon due, so few of the failed messages are in flight.
+func TestFailingUngroupedMessagesGetTheAttemptsOfAFailingGroup(t *testing.T) {
+	for name, pattern := range map[string][]string{"all fail": {"fails"}, "half fail": {"fails", "works"}} {
+		for _, concurrency := range []int{1, 4, 64} {
+			failures := func(group string) int {
+				r := newSubscriptionRig(t)
+				r.sendKeyed(api.MessageKeys{GroupID: group}, slices.Repeat(pattern, 500)...)
+				r.tenants(30, 70, api.PriorityNormal)
+				return r.push(1920/concurrency, concurrency, time.Second)["fails"]
+			}
+			// They have their quarter until the first failures are known, and another mix of retries and new messages.
+			limit := failures("tenant")*5/4 + concurrency/4
+			require.LessOrEqual(t, failures(""), limit, "%s, %d at once", name, concurrency)
+		}
+	}
+}
+
+func TestUngroupedMessagesKeepTheirQuarterBesideBadOnes(t *testing.T) {
+	works := slices.Repeat([]string{"works"}, 19)
+	for name, first := range map[string][]string{
+		"none":         works,
+		"two in a row": {"fails", "fails"},
+		"ten, apart":   slices.Repeat(append(works, "fails"), 10),
+	} {
+		for _, p := range []api.Priority{api.PriorityNormal, api.PriorityHigh} {
+			for _, concurrency := range []int{1, 2, 400} {
+				r := newSubscriptionRig(t)
+				r.sendKeyed(api.MessageKeys{Priority: p}, first...)
+				r.backlog(api.MessageKeys{Priority: p}, "works", 600)
+				r.tenants(500, 4, p)
+				got := r.push(1600/concurrency, concurrency, time.Second)
+				require.InDelta(t, 1200, got["healthy"], 5, "%s, %s, %d at once: %v", name, p, concurrency, got)
+			}
+		}
+	}
+}
+
+func TestUngroupedMessagesRegainTheirQuarterBeforeTheirRetriesSucceed(t *testing.T) {
+	r := newSubscriptionRig(t)
+	r.backlog(api.MessageKeys{}, "fails", 5)
+	r.backlog(api.MessageKeys{}, "works", 500)
+	r.tenants(30, 100, api.PriorityNormal)
+	require.Equal(t, 5, r.push(1000, 1, time.Hour)["fails"])
+	require.InDelta(t, 100, r.push(400, 1, time.Hour)["works"], 2)
+}
+
+func TestFailuresOfAGroupDoNotCostUngroupedMessagesTheirQuarter(t *testing.T) {
+	r := newSubscriptionRig(t)
+	r.backlog(api.MessageKeys{}, "works", 500)
+	for _, group := range numbered("failing", 100) {
+		r.backlog(api.MessageKeys{GroupID: group}, "fails", 5)
+	}
+	require.InDelta(t, 100, r.push(400, 1, time.Hour)["works"], 2)
 }
 
 // The choice must not fall into step with the cycle of priorities, whichever of them have messages.
@@ -209,10 +300,12 @@ func TestUngroupedMessagesDoNotWaitForTheLocksOfASlowGroup(t *testing.T) {
 	require.Equal(t, map[string]int{"ungrouped": 100}, r.consume(api.QueueFairness, 100))
 }
 
-func TestUngroupedMessagesOfAQueueKeepTheirShareBesideTheirLocks(t *testing.T) {
-	r := newGroupRig(t, fair)
-	r.backlog(api.MessageKeys{}, "ungrouped", 300)
-	r.receive(fairReceive(api.QueueFairness, 200))
-	r.backlog(api.MessageKeys{GroupID: "flood"}, "flood", 100)
-	require.InDelta(t, 25, r.consume(api.QueueFairness, 100)["ungrouped"], 1)
+func TestUngroupedMessagesKeepTheirShareBesideTheirLocks(t *testing.T) {
+	for _, fairness := range []api.Fairness{api.QueueFairness, api.SubscriptionFairness} {
+		r := newGroupRig(t, fair)
+		r.backlog(api.MessageKeys{}, "ungrouped", 300)
+		r.receive(fairReceive(fairness, 200))
+		r.backlog(api.MessageKeys{GroupID: "flood"}, "flood", 100)
+		require.InDelta(t, 25, r.consume(fairness, 100)["ungrouped"], 1)
+	}
 }

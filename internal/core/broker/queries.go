@@ -300,15 +300,19 @@ func (b *Broker) BlockedGroups(id api.ShardID, now int64) int64 {
 	return 0
 }
 
-// Fairness returns the rules of fair share for a shard, or 0 if it has no groups, is FIFO or does not exist.
+// Fairness returns the rules of fair share for a shard, or 0 if it has no groups, is FIFO or does not exist. It is
+// also 0 while a subscription's messages without a group id fail, so that they are held back like a failing group.
+// Replicas can differ in the result, so the leader logs it.
 func (b *Broker) Fairness(id api.ShardID) api.Fairness {
 	switch s := b.shards[id]; {
 	case s == nil || !s.HasGroups() || s.FIFO():
 		return 0
-	case s.sub != nil:
-		return api.SubscriptionFairness
+	case s.sub == nil:
+		return api.QueueFairness
+	case s.UngroupedMessagesFail():
+		return 0
 	}
-	return api.QueueFairness
+	return api.SubscriptionFairness
 }
 
 // GroupPolicy returns how a shard delivers groups, or the zero value if the shard does not exist.

@@ -27,6 +27,9 @@ func (s *Shard) MarkRetry(h api.Handle, wait int64) {
 	if f, locked := s.removeIfLocked(h); locked {
 		f.pause, f.deadline = pushRetry, until(s.now, wait)
 		s.addFlight(&f)
+		if f.count == 1 {
+			s.recordUngroupedResult(f.lane, true)
+		}
 	}
 }
 

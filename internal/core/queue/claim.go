@@ -60,6 +60,7 @@ func (s *Shard) Delete(c Claim) *api.Error {
 		s.returned.within(c.Receipt.Lane, c.Receipt.Seq, c.Receipt.Seq+1, s.finishDelete)
 	default:
 		removed := s.removeFlight(f.counter)
+		s.recordUngroupedResult(removed.lane, false)
 		s.finishDelete(run{lane: removed.lane, seq: removed.seq, n: 1})
 		if removed.pause&replayed != 0 {
 			s.restoreInGroup(removed.lane, removed.seq)

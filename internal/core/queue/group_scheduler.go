@@ -313,7 +313,7 @@ func (s *Shard) chooseReturned(rules receiveRules) (g *group, found bool) {
 func (s *Shard) chooseGroupOf(p api.Priority, options api.Schedule) (g *group, found bool) {
 	index := s.groupIndex()
 	if options.Fairness != 0 && s.counter*sqrt2>>62 == 0 {
-		if g, found := s.chooseUngrouped(p, options.Fairness); found {
+		if g, found := s.chooseUngrouped(p); found {
 			return g, true
 		}
 	}
@@ -341,11 +341,7 @@ func (s *Shard) chooseGroupOf(p api.Priority, options api.Schedule) (g *group, f
 const sqrt2 = 0x6A09E667F3BCC909
 
 // chooseUngrouped is chooseGroupOf for a delivery that is reserved for the messages without a group id.
-func (s *Shard) chooseUngrouped(p api.Priority, fairness api.Fairness) (g *group, found bool) {
-	inFlight := s.flights.len() - s.groups.inFlight + s.groups.ungroupedInFlight
-	if fairness == api.SubscriptionFairness && 2*inFlight > s.flights.len() {
-		return nil, false
-	}
+func (s *Shard) chooseUngrouped(p api.Priority) (g *group, found bool) {
 	if p == api.PriorityNormal { // the only priority of a FIFO queue, whose messages are all in groups
 		return nil, s.readyUngrouped() > 0
 	}

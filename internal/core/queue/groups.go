@@ -22,9 +22,8 @@ type groups struct {
 	holes  holeSizes   // likewise
 	links  linkCounts  // likewise
 
-	sharedInFlight    int // the part of inFlight in shared lanes
-	ungroupedInFlight int // the part of inFlight in the lanes for which group.ungrouped is true
-	excused           int // the part of inFlight that does not count for fair share; see waiting_retries.go
+	sharedInFlight int // the part of inFlight in shared lanes
+	excused        int // the part of inFlight that does not count for fair share; see waiting_retries.go
 
 	inFlight   int   // locked messages of all groups
 	sharedBits uint8 // there may be 2^sharedBits shared lanes for each priority; it changes only while there is none
@@ -412,7 +411,6 @@ func (gs *groups) copy() *groups {
 	c.orderedDeadLetters = gs.orderedDeadLetters
 	c.links = gs.links
 	c.sharedInFlight = gs.sharedInFlight
-	c.ungroupedInFlight = gs.ungroupedInFlight
 	c.excused = gs.excused
 	sorted.AsMap(&gs.open).Scan(func(lane int64, g *group) bool {
 		own := *g

@@ -92,9 +92,6 @@ func (s *Shard) countFlight(g *group, f *flight, sign int) {
 	if g.key.Shared() {
 		s.groups.sharedInFlight += sign
 	}
-	if g.ungrouped() {
-		s.groups.ungroupedInFlight += sign
-	}
 	if f.isExcused() {
 		s.countExcused(g, sign)
 	}

@@ -44,6 +44,8 @@ type Shard struct {
 	events       *event.List // see ReportTo
 	ordinal      uint8
 	activeShards uint8 // see DivideLimit
+
+	ungroupedResults uint8 // not in the snapshot; see ungrouped_failures.go
 }
 
 // Delivery is one delivery of a message.

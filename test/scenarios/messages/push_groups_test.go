@@ -34,6 +34,7 @@ type groupEndpoint struct {
 
 	serviceTime time.Duration // of the endpoint's only worker, which also runs the requests that have timed out
 	busyUntil   time.Time
+	latency     time.Duration // added to each request; it occupies no worker
 }
 
 // hangingGroup begins the ids of the groups whose requests the endpoint never answers.
@@ -67,7 +68,7 @@ func (e *groupEndpoint) enqueue() time.Duration {
 	defer e.mu.Unlock()
 	latency := max(time.Until(e.busyUntil), 0) + e.serviceTime
 	e.busyUntil = time.Now().Add(latency)
-	return latency
+	return latency + e.latency
 }
 
 // record notes an attempt, and reports whether the endpoint accepts it.
@@ -420,6 +421,47 @@ func TestFailingTenantGetsFewAttemptsWhileOthersHaveABacklog(t *testing.T) {
 				require.NoError(t, s.calls().SetSubscriptionAttributes(s.ctx, "1", "news", "s", resume))
 				s.endpoint.await(s.ctx, each, healthy...)
 				require.Less(t, failuresAtHalf, each/8, "with an equal share it would have had %d attempts", each/2)
+			})
+		})
+	}
+}
+
+// Each failure halves the concurrency. The failed messages' retries are then due before their turn, and not in flight.
+func TestFailingUngroupedMessagesDoNotSlowASubscriptionDown(t *testing.T) {
+	for name, failing := range map[string]string{"group": "failing", "no group": ""} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) {
+				const each = 20
+				s := newGroupScene(t, 1)
+				s.endpoint.latency = 100 * time.Millisecond
+				paused := func(s *api.SubscriptionSettings) { s.Paused = new(true) }
+				subscription := fixture.ToHTTP(s.endpoint.url, paused)
+				subscription.Format = new(api.FormatJSON)
+				_, err := s.calls().Subscribe(s.ctx, "1", "news", "s", subscription)
+				require.NoError(t, err)
+				healthy := groupIDs(30)
+				for i := range 5 * each { // all with the normal priority
+					groups := []string{failing}
+					if i < each {
+						groups = append(groups, healthy...)
+					}
+					s.publish(i*api.Priorities, i*api.Priorities+1, groups...)
+				}
+				var failures, accepted int
+				s.endpoint.failIf(func(group string, _, _ int) bool {
+					switch {
+					case group != failing:
+						accepted++
+					case accepted < len(healthy)*each*3/4: // later, the healthy groups run out of messages
+						failures++
+					}
+					return group == failing
+				})
+				began := time.Now()
+				resume := api.SubscriptionSettings{Paused: new(false)}
+				require.NoError(t, s.calls().SetSubscriptionAttributes(s.ctx, "1", "news", "s", resume))
+				s.endpoint.await(s.ctx, each, healthy...)
+				require.Less(t, time.Since(began), 9*time.Second, "after %d failures", failures)
 			})
 		})
 	}
