@@ -23,7 +23,8 @@ const (
 type DiskUser struct {
 	Shard api.ShardID
 	broker.Holding
-	DeliveriesWait bool // it has just refused a delivery for lack of space
+	DeliveriesWait bool  // it has just refused a delivery for lack of space
+	Leaving        int64 // the part of Messages that is dead-lettered or moved, and has not reached the other queue
 }
 
 // DiskUsers lists the largest users of the set's disks, and then other shards whose deliveries wait. The subscriptions of a
@@ -33,7 +34,11 @@ func (m *Machine) DiskUsers() (list []DiskUser) {
 	units := make(map[api.ShardID][]DiskUser)
 	for id := range m.b.Shards {
 		refusedAt, refused := m.refusedDeliveries[id]
-		u := DiskUser{id, m.b.Holding(id, m.now), refused && m.now-refusedAt < deliveryRetrySpan}
+		u := DiskUser{Shard: id, Holding: m.b.Holding(id, m.now)}
+		u.DeliveriesWait = refused && m.now-refusedAt < deliveryRetrySpan
+		if !m.isOutbox(id) { // an outbox has its whole backlog on the transfer list
+			u.Leaving = m.b.TransferCount(id)
+		}
 		switch sub := m.b.Subscriber(id); {
 		case id.Internal():
 		case u.Bytes >= minDiskUse && sub != nil:

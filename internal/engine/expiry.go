@@ -132,7 +132,13 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 	p.next = min(ofCopies.changes, ofOthers.changes)
 	window := int64(math.MaxInt64)
 	shortest := min(ofCopies.retention, ofCopies.timeToLive) // the other messages have the same stops, or more
-	if e.restartsRetention(s.id) {
+	// Failed messages that wait for their dead-letter queue do not expire, like dead letters; see holdsFailed.
+	keepsFailed := a.DeadLetter.Queue != 0 && e.b.Failed(s.id) > 0
+	switch {
+	case !e.restartsRetention(s.id):
+	case keepsFailed:
+		p.failedBefore = 1
+	default:
 		p.failedBefore = max(p.now-ofOthers.retention, 1)
 	}
 	if a.Rewind > 0 {
@@ -210,7 +216,7 @@ func (e *expiry) scanLanes(s *shard, from int64, skipYoung bool) (scan laneScan)
 		}
 		e.b.LanesFrom(s.id, next, visit)
 	}
-	if len(p.misses) > 0 {
+	if len(p.misses) > 0 || (keepsFailed && p.hasRestarts) {
 		p.next = min(p.next, now+recheckDelay)
 	}
 	scan.lookup = p.lookup

@@ -52,8 +52,8 @@ func (m *Machine) maybeDeadLetterFailed(s *shard) {
 		s.movingFailed = false
 		m.maybeDeadLetterFailed(s)
 	}
-	m.alarms.set(m.now+failedInterval, func(now int64) {
-		if m.mayDeadLetterFailed(s) {
+	m.alarms.set(m.nextFailedStep(s), func(now int64) {
+		if m.mayDeadLetterFailed(s) && !m.holdsFailed(s) {
 			m.Submit(now, api.Request{Shard: s.id, Call: &api.ChangeFailed{Action: api.DeadLetterFailed}}, again)
 		} else {
 			again(nil, nil)
@@ -61,7 +61,23 @@ func (m *Machine) maybeDeadLetterFailed(s *shard) {
 	})
 }
 
-// mayDeadLetterFailed reports whether a shard has failed messages that can start for its dead-letter queue now.
+// holdsFailed reports whether a shard's failed messages must wait for room before they start for the dead-letter queue.
+// On the transfer list, nobody could delete or redrive them. They start all the same if they could expire while they
+// wait, as below api.FeatureRecordedAges.
+func (m *Machine) holdsFailed(s *shard) bool {
+	return m.lacksRoomForSends(s.id) && m.expiry.restartsRetention(s.id)
+}
+
+// nextFailedStep returns the time of the next step of maybeDeadLetterFailed.
+func (m *Machine) nextFailedStep(s *shard) int64 {
+	if m.holdsFailed(s) {
+		return m.now + recheckDelay
+	}
+	return m.now + failedInterval
+}
+
+// mayDeadLetterFailed reports whether a shard has failed messages that can start for its dead-letter queue if there is
+// room.
 func (m *Machine) mayDeadLetterFailed(s *shard) bool {
 	if m.b.Failed(s.id) == 0 || !m.leading || m.views.byID[s.id] != s || !m.b.Serves(s.id) {
 		return false

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -113,4 +114,75 @@ func TestFailedMessagesBecomeDeadLetters(t *testing.T) {
 		require.Equal(t, "a", string(list(id).Messages[0].Body))
 		require.Zero(t, r.m.b.Failed(id.Shard()))
 	}
+}
+
+// rigWithFailedOnFullDisk is rigWithFailed after both subscriptions have got a dead-letter queue on a full disk.
+func rigWithFailedOnFullDisk(t *testing.T, space set.Space) *rig {
+	r := rigWithFailed(t)
+	r.do(api.Request{Call: &api.RaiseLevel{Level: api.NewestLevel}})
+	r.m.SetSpace(space)
+	for _, id := range []api.SubscriptionID{pushed, outbox} {
+		r.changeAttributes(id.Shard(), func(a *api.ShardAttributes) {
+			a.DeadLetter = api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 4}
+		})
+	}
+	r.pass(time.Minute)
+	return r
+}
+
+func TestNewDeadLetterQueueLeavesFailedMessagesToTheOperatorOnAFullDisk(t *testing.T) {
+	for _, space := range []set.Space{set.SpaceSoft, set.SpaceHard, set.SpaceReserve} {
+		r := rigWithFailedOnFullDisk(t, space)
+		actions := map[api.SubscriptionID]api.FailedAction{pushed: api.RedriveFailed, outbox: api.DeleteFailed}
+		for id, action := range actions {
+			reply := r.do(api.Request{Shard: id.Shard(), Call: &api.ChangeFailed{Action: action}})
+			changed, err := api.ReadPayload[api.FailedChanged](reply.Payload)
+			require.NoError(t, err)
+			require.EqualValues(t, 1, changed.Messages)
+		}
+	}
+}
+
+func TestFailedMessagesWaitForRoomInTheDeadLetterQueueWithoutExpiring(t *testing.T) {
+	r := rigWithFailedOnFullDisk(t, set.SpaceHard)
+	r.do(api.Request{Shard: pushed.Shard(), Call: &api.Delete{Handles: api.HandlesOf(r.receiveFrom(pushed, 1))}})
+	r.pass(3 * retains)
+	for _, id := range []api.SubscriptionID{pushed, outbox} {
+		require.EqualValues(t, 1, r.m.b.Failed(id.Shard()))
+	}
+	r.m.SetSpace(set.SpaceOK)
+	r.pass(time.Minute)
+	for _, id := range []api.SubscriptionID{pushed, outbox} {
+		require.Zero(t, r.m.b.Failed(id.Shard()))
+		list := r.do(api.Request{Shard: id.Shard(), Call: &api.TransferList{Max: 9}})
+		require.Len(t, list.Messages, 1)
+		require.Equal(t, "a", string(list.Messages[0].Body))
+	}
+}
+
+func TestDiskUsersCountTheDeadLettersThatWait(t *testing.T) {
+	r, _ := countingRig(t)
+	for range 40 {
+		r.publish(api.Publication{}, strings.Repeat("x", 60_000))
+	}
+	r.failLastAttempt()
+	r.changeAttributes(pushed.Shard(), func(a *api.ShardAttributes) {
+		a.DeadLetter = api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 4}
+	})
+	r.pass(time.Second)
+	leaving := make(map[api.ShardID]int64)
+	for _, u := range r.m.DiskUsers() {
+		leaving[u.Shard] = u.Leaving
+	}
+	require.Equal(t, map[api.ShardID]int64{pushed.Shard(): 1, outbox.Shard(): 0}, leaving)
+}
+
+func TestFailedMessagesThatCouldExpireDoNotWaitForRoom(t *testing.T) {
+	r := rigWithFailed(t)
+	r.m.SetSpace(set.SpaceHard)
+	r.changeAttributes(pushed.Shard(), func(a *api.ShardAttributes) {
+		a.DeadLetter = api.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 4}
+	})
+	r.pass(2 * retains)
+	require.EqualValues(t, 1, r.m.b.TransferCount(pushed.Shard()))
 }

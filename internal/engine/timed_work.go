@@ -54,7 +54,7 @@ func (m *Machine) RunTimedWork(now int64, pushed []api.ShardID) TimedWork {
 			dueAt(s.round.step.at)
 		}
 		if m.mayDeadLetterFailed(s) {
-			dueAt(m.now + failedInterval)
+			dueAt(m.nextFailedStep(s))
 		}
 		if queries := s.queryState(); queries != nil {
 			work.Busy = work.Busy || queries.inFlight
