@@ -187,6 +187,9 @@ func (c *Command) advise(e *client.Error) (problem, do string) {
 		do = details
 	case more && IsServiceError(e, api.ErrEndpointFormat): // the URL has a mask in the place of a credential
 		do = details
+	case more && r.err.Equal(api.ErrHeapFull): // only an account's quota has details, and they say how to raise it
+		problem += ": " + details
+		do = "the owner of the queue or topic can find the account's messages with: cmq queue list, and cmq topic list"
 	case more && problem != "" && e.Message != r.err.Text: // the server has added details to the catalogue's text, such as a quota
 		problem += ": " + details
 	case r.err.Equal(api.ErrDeadLetterParams):

@@ -18,3 +18,17 @@ func TestLostSetIsNamedAndNotCalledThrottling(t *testing.T) {
 		require.Equal(t, lostSetAdvice, do)
 	}
 }
+
+func TestAdviceNamesOnlyTheLimitThatIsReached(t *testing.T) {
+	adviceFor := func(e *api.Error) string {
+		_, do := new(Command).Explain(&client.Error{Code: e.Code, Module: e.Module, Reason: e.Reason, Message: e.Text})
+		return do
+	}
+	ofAccount := adviceFor(api.ErrHeapFull.Because("the account's quota is %d messages", 5))
+	require.NotContains(t, ofAccount, "cmq queue set")
+	require.Contains(t, ofAccount, "cmq queue list")
+
+	ofQueue := adviceFor(api.ErrHeapFull)
+	require.Contains(t, ofQueue, "cmq queue set NAME --max-messages N")
+	require.NotContains(t, ofQueue, "cmq account limit")
+}

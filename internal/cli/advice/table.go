@@ -129,7 +129,7 @@ var adviceTable = []errorAdvice{
 			api.DefaultLimits().MaxMsgSize.Max)},
 	{err: api.ErrDelayRange, problem: "the delay is out of range", advice: "the maximum delay is ten years (3650d)", flags: "delay"},
 	{err: api.ErrHeapFull, problem: "the message quota is reached", advice: "wait until consumers have deleted messages, or raise the queue's limit " +
-		"with: cmq queue set {queue} --max-messages N; an operator can raise the account's quota with: cmq account limit"},
+		"with: cmq queue set {queue} --max-messages N"},
 	{err: api.ErrTooMany, problem: "the queue has its maximum number of messages in flight",
 		advice: "delete the messages that consumers have finished processing, or raise the limit with: cmq queue set {queue} --max-in-flight N"},
 	{err: api.ErrInFlightMemory, advice: "all queues of a node share this memory; see their messages in flight with: cmq queue list"},
