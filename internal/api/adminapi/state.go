@@ -300,6 +300,8 @@ type DiskUser struct {
 	Prepared int64 `json:"prepared,omitempty"`
 	// Failed is the part of Messages that a subscription has given up, and keeps for a redrive.
 	Failed int64 `json:"failed,omitempty"`
+	// Leaving is the part of Messages that is dead-lettered or moved, and has not reached the other queue.
+	Leaving int64 `json:"leaving,omitempty"`
 	// DeliveriesWait is set if messages from topics, dead letters or moved messages wait for the queue's consumers.
 	DeliveriesWait bool `json:"deliveriesWait,omitempty"`
 }

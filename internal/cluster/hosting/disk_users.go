@@ -25,7 +25,7 @@ func (h *Replica) diskUsers(ctx context.Context, table *meta.Table, state *admin
 	for _, u := range users {
 		named := adminapi.DiskUser{
 			Bytes: u.Bytes, Messages: u.Messages, Delayed: u.Delayed, Rewindable: u.Rewindable,
-			Prepared: u.Prepared, Failed: u.Failed,
+			Prepared: u.Prepared, Failed: u.Failed, Leaving: u.Leaving,
 			DeliveriesWait: u.DeliveriesWait,
 		}
 		q, sub := table.QueueByID(u.Shard.Queue()), table.SubscriptionByShard(u.Shard)

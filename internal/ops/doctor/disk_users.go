@@ -74,14 +74,7 @@ func judgeDiskUsers(subject string, users []adminapi.DiskUser) (list []Finding) 
 			f.What = fmt.Sprintf("subscription %s of topic %s (account %s) keeps about %s on a full disk; messages: %d",
 				u.Subscription, u.Topic, u.Account, size, u.Messages)
 			f.Means = "The subscriptions of a topic share each message. Its space is freed when none of them has it."
-			f.Do = fmt.Sprintf("Resume the subscription, repair its endpoint, or consume its queue. To give its messages up, "+
-				"run with a key of account %s: cmq subscription delete-messages %s %s --waiting", u.Account, u.Topic, u.Subscription)
-			if u.Failed > u.Messages-u.Failed {
-				f.Do = fmt.Sprintf("Most of its messages have failed. Repair its destination and redrive them "+
-					"(cmq subscription redrive), or give them up with a key of account %s: "+
-					"cmq subscription delete-messages %s %s",
-					u.Account, u.Topic, u.Subscription)
-			}
+			f.Do = adviceForSubscription(&u)
 			list = append(list, f)
 			continue
 		}
@@ -99,10 +92,31 @@ func judgeDiskUsers(subject string, users []adminapi.DiskUser) (list []Finding) 
 	return list
 }
 
+// adviceForLeaving is for messages on a transfer list. They cannot be deleted, because their target may have them.
+const adviceForLeaving = "Most of its messages are on their way to a dead-letter queue or another queue, and can be " +
+	"deleted only there. Start a consumer of that queue, or free or add disk space."
+
+// adviceForSubscription says what frees most of a subscription's space.
+func adviceForSubscription(u *adminapi.DiskUser) string {
+	switch waiting := u.Messages - u.Failed - u.Leaving; {
+	case u.Leaving > max(waiting, u.Failed):
+		return adviceForLeaving
+	case u.Failed > waiting:
+		return fmt.Sprintf("Most of its messages have failed. Repair its destination and redrive them "+
+			"(cmq subscription redrive), or delete them with a key of account %s: "+
+			"cmq subscription delete-messages %s %s", u.Account, u.Topic, u.Subscription)
+	}
+	return fmt.Sprintf("Resume the subscription, repair its endpoint, or consume its queue. "+
+		"To delete the messages that wait for delivery, run with a key of account %s: "+
+		"cmq subscription delete-messages %s %s --waiting", u.Account, u.Topic, u.Subscription)
+}
+
 // adviceForQueue says what frees most of a queue's space. It names no purge for a queue with prepared messages,
 // because their transactions may have succeeded.
 func adviceForQueue(u *adminapi.DiskUser) string {
-	switch due := u.Messages - u.Delayed; {
+	switch due := u.Messages - u.Delayed - u.Leaving; {
+	case u.Leaving > max(due, u.Delayed, u.Prepared, u.Rewindable):
+		return adviceForLeaving
 	case u.Rewindable > max(due, u.Delayed, u.Prepared):
 		return fmt.Sprintf("Consumers cannot free messages in the rewind window. To give them up, "+
 			"run with a key of account %s: cmq queue set %s --rewind 0s", u.Account, u.Queue)

@@ -85,3 +85,13 @@ func TestFullSetOfASiteNamesTheSpaceThatConsumersCannotFree(t *testing.T) {
 		}
 	}
 }
+
+func TestNoDeletionIsAdvisedForMessagesThatItWouldLeave(t *testing.T) {
+	for _, user := range []adminapi.DiskUser{
+		{Queue: "orders", Messages: 9, Leaving: 8},
+		{Topic: "news", Subscription: "hook", Messages: 9, Leaving: 9},
+		{Topic: "news", Subscription: "hook", Messages: 9, Leaving: 5, Failed: 3},
+	} {
+		require.Equal(t, adviceForLeaving, judgeDiskUsers("set 1", []adminapi.DiskUser{user})[0].Do, "%+v", user)
+	}
+}

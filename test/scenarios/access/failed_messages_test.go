@@ -68,7 +68,8 @@ func (f *failedFeed) send(key adminapi.Key, options ...client.Option) error {
 }
 
 // requireRefusals checks that every sender gets the advice, and that only partner's administrator learns of "feed".
-func (f *failedFeed) requireRefusals(sender adminapi.Key, kind error, advice string) {
+// condition says when a deletion of its messages helps.
+func (f *failedFeed) requireRefusals(sender adminapi.Key, kind error, advice, condition string) {
 	const named = "have failed in subscription feed of topic bus; " +
 		"repair its destination and run: cmq subscription redrive bus feed"
 	t := f.T
@@ -77,6 +78,8 @@ func (f *failedFeed) requireRefusals(sender adminapi.Key, kind error, advice str
 		return errors.Is(err, kind) && strings.Contains(err.Error(), named)
 	}, nodetest.TestTimeout, time.Second)
 	require.ErrorContains(t, f.send(f.partner.key, client.WithTCP()), named)
+	require.ErrorContains(t, f.send(f.partner.key),
+		"only if "+condition+", delete them with: cmq subscription delete-messages bus feed")
 
 	aws := f.AWS(1)
 	aws.KeyID = f.partner.key.ID
@@ -108,7 +111,8 @@ func TestFailedMessagesCountTowardsTheQuotaOfTheirSubscriber(t *testing.T) {
 			mustPost(t, f.operator, adminapi.ChangeAccount, limit)
 		}
 		<-time.After(5 * time.Second) // virtual time for a count
-		f.requireRefusals(f.newSender(), client.ErrHeapFull, "raise the quota")
+		f.requireRefusals(f.newSender(), client.ErrHeapFull, "raise the quota",
+			"that brings the account below its quota")
 		f.publish()
 		f.awaitFailed(4)
 
@@ -125,7 +129,8 @@ func TestFailedMessagesAreNamedAndRedrivenOnAFullDisk(t *testing.T) {
 		sender := f.newSender()
 		disk := f.Machine(1).Disk
 		disk.SetBudget(disk.Used() * 21 / 20)
-		f.requireRefusals(sender, client.ErrDiskFull, "cmq cluster status")
+		f.requireRefusals(sender, client.ErrDiskFull, "cmq cluster status",
+			"cmq cluster status shows that they fill the disks")
 
 		redriven, err := f.partner.sdk.Topic("bus").RedriveFailed(f.ctx, "feed", client.FailedOptions{})
 		require.NoError(t, err)

@@ -101,7 +101,7 @@ var routesToFullDisks = map[string]route{
 		publish := c.topic()
 		c.subscribePickyQueue()
 		fill(publish)
-		c.awaitAdvice(publish, "or give them up with a key of account first: cmq subscription delete-messages news picky")
+		c.awaitAdvice(publish, "or delete them with a key of account first: cmq subscription delete-messages news picky")
 		c.must(c.sdk.Topic("news").DeleteFailed(c.ctx, "picky", client.FailedOptions{}))
 		return nil
 	},

@@ -70,7 +70,13 @@ func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name
 			return explainWaitingRefusal(err, topic, name)
 		}
 		defer noteHistory(ctx, a, t, name, "")
-		return showWaiting(a, messages+" deleted", deleted, false)
+		if err := showWaiting(a, messages+" deleted", deleted, false); err != nil {
+			return err
+		}
+		if name == client.TopicHistory {
+			return nil
+		}
+		return checkNoDeadLettersStay(ctx, t, name, deleted.Until)
 	})
 }
 

@@ -2,6 +2,7 @@ package messagecmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/app"
 )
 
@@ -28,6 +30,44 @@ func warnIfWaiting(ctx context.Context, a *app.App, c *client.Client, source, id
 			fmt.Fprintf(a.Stderr, "cmq: message %s is still in %s; it has not reached the dead-letter queue yet\n", id, source)
 			return
 		}
+	}
+}
+
+// checkNoDeadLettersStay follows a deletion of the waiting messages before until. It fails if dead letters of that time
+// cannot leave the subscription, because they count as undelivered, and the deletion has spared them.
+func checkNoDeadLettersStay(ctx context.Context, t *client.Topic, name string, until time.Time) error {
+	if until.Unix() <= 0 { // a peek would read that as no limit
+		return nil
+	}
+	for attempt := range backoff.Attempts(ctx, clock.Real(), 10*time.Millisecond, time.Second) {
+		// A subscription that delivers to a queue lists its dead letters as ready.
+		if !hasMessage(ctx, t, name, client.StateDead, until) && !hasMessage(ctx, t, name, client.StateReady, until) {
+			return nil
+		}
+		if attempt == transferChecks {
+			return advice.Error{
+				Err: errors.New("the subscription still has messages that are on their way to its dead-letter queue " +
+					"or another queue; they can be deleted only there"),
+				Advice: "on a full disk, start a consumer of the dead-letter queue, or free or add disk space",
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// hasMessage reports whether a peek finds a message in this state that was published before until. It returns false if
+// the peek fails, as for a key without that permission.
+func hasMessage(ctx context.Context, t *client.Topic, name, state string, until time.Time) bool {
+	look := client.PeekOptions{State: state, Until: until, Max: 1, MaxBody: 1}
+	for {
+		page, err := t.Peek(ctx, name, look)
+		if err != nil {
+			return false
+		}
+		if len(page.Messages) > 0 || page.Next == "" {
+			return len(page.Messages) > 0
+		}
+		look.Position = page.Next
 	}
 }
 
