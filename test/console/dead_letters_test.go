@@ -169,6 +169,7 @@ func TestFailingEndpointIsShownAndRaisesAnAlarm(t *testing.T) {
 	require.Contains(t, s.page("topic/news"), "status 503")
 	require.Regexp(t, `failing subscriptions: 1</span></td>\s*<td class="num">8<`, s.page("topics"))
 	s.awaitText("alarms", "topic/news/subscription/erp")
+	require.Contains(t, s.page("topic/news/subscription/erp"), `<section class="alarms`)
 
 	pause := func(paused bool) {
 		require.NoError(t, s.client.Topic("news").SetSubscription(t.Context(), "erp", client.Subscription{Push: client.PushSettings{Paused: &paused}}))
@@ -346,4 +347,19 @@ func TestEditKeepsOrRemovesAnEnvelope(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, m.Body)
 	}
+}
+
+func TestPausedSubscriptionIsResumedOnItsOwnPage(t *testing.T) {
+	t.Parallel()
+	const path, button = "topic/news/subscription/erp", `<button name="do" value="resume"`
+	s := open(t).signInWithBothKeys()
+	s.postAccepted("topics", "name", "news")
+	s.postAccepted("topic/news/subscribe", "subscription", "erp", "protocol", "queue", "endpoint", "orders")
+	require.NotContains(t, s.page(path), button)
+	s.postAccepted("topic/news", "subscription", "erp", "do", "pause")
+	require.Contains(t, s.page(path), button)
+
+	s.postAccepted(path, "do", "resume")
+	require.NotContains(t, s.page(path), button)
+	require.NotContains(t, s.page("topic/news"), button)
 }

@@ -17,9 +17,16 @@ func (l alarmList) Severity() api.Severity { return l[0].Severity }
 func (l alarmList) First() alarmList { return firstOf(l, maxAlarmRows) }
 
 // AlarmsOf returns the firing alarms about a queue of the user's account. A queue that another account shares has none.
-func (v *pageRequest) AlarmsOf(q *api.Queue) (found alarmList) {
+func (v *pageRequest) AlarmsOf(q *api.Queue) alarmList { return v.alarmsAbout(api.ScopeQueue, q.Name) }
+
+// AlarmsOfSubscription returns the firing alarms about t.Sub.
+func (v *pageRequest) AlarmsOfSubscription(t *topicHead) alarmList {
+	return v.alarmsAbout(api.ScopeSubscription, t.SubscriptionPath())
+}
+
+func (v *pageRequest) alarmsAbout(scope api.Scope, name string) (found alarmList) {
 	for _, a := range v.Firing() {
-		if a.Scope == api.ScopeQueue && a.Account == v.Account && a.Name == q.Name {
+		if a.Scope == scope && a.Account == v.Account && a.Name == name {
 			found = append(found, a)
 		}
 	}

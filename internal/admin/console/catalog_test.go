@@ -76,3 +76,13 @@ func TestLanguageOfTheBrowser(t *testing.T) {
 	}
 	require.Equal(t, "zh", catalogFor("zh", "en").Code)
 }
+
+func TestChineseHasOneTermForTheRetention(t *testing.T) {
+	for _, name := range []string{"words/zh.json", "words/server-zh.json"} {
+		text, err := os.ReadFile(name)
+		require.NoError(t, err)
+		ofMessages := strings.ReplaceAll(string(text), "轨迹的保留时间", "") // how long traces are kept
+		others := regexp.MustCompile(`.*保留(时间|期).*`).FindAllString(ofMessages, -1)
+		require.Empty(t, others, "use 消息生命周期")
+	}
+}

@@ -244,6 +244,12 @@ func (v *pageRequest) setSubscription(t *topicHead) error {
 		return v.rewindSubscription(t)
 	case "cancel-replay":
 		return v.cancelReplay(t)
+	case "resume":
+		name := t.Name + "/" + v.r.PathValue("subscription")
+		if err := v.applySubscription(name, api.SubscriptionSettings{Paused: new(false)}); err != nil {
+			return err
+		}
+		return v.redirectDone("access", pagePath(name))
 	}
 	s, err := v.subscriptionNamed(t, v.r.PathValue("subscription"))
 	if err != nil {
