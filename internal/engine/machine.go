@@ -119,6 +119,7 @@ var (
 	_ set.Erasable          = (*Machine)(nil)
 	_ set.RequestCounter    = (*Machine)(nil)
 	_ set.ArrivalReporter   = (*Machine)(nil)
+	_ set.ReplyHolder       = (*Machine)(nil)
 )
 
 // New returns the machine of an empty set.
@@ -298,6 +299,12 @@ func (m *Machine) Abandon() {
 			c.finish(nil, api.ErrUnknownOutcome)
 		}
 	}
+}
+
+// OwesReplies implements set.ReplyHolder.
+func (m *Machine) OwesReplies() bool {
+	hasCalls := func(p proposal) bool { return len(p.calls) > 0 }
+	return slices.ContainsFunc(m.pending, hasCalls) || m.mirrors.HoldsReplies()
 }
 
 // Time implements set.Machine.

@@ -23,6 +23,9 @@ type Service struct {
 	// Reading is called before the messages for the given number of receives are read. The function that it returns is called
 	// afterwards. Reading may be nil.
 	Reading func(receives int) (done func())
+	// AtLeader executes a request at the set's leader, on whichever node that is. If it is nil, messages that reach no
+	// consumer are released only while this replica leads.
+	AtLeader func(req api.Request, done func(*api.Reply, error)) api.Pending
 
 	readers   readers
 	searchers readers // a separate pool, so that ordinary reads never wait for a search

@@ -145,10 +145,17 @@ func (t *task) Cancel() {
 	t.done(nil, context.Canceled)
 }
 
-// releaseUnclaimed releases, at this replica, the locks of messages that no client will see.
+// releaseUnclaimed releases the locks of messages that no client will see. It follows a change of leader.
 func (t *task) releaseUnclaimed(deliveries []api.Handle) {
 	api.ReleaseDeliveries(deliveries, func(call api.Call, done func(*api.Reply, error)) {
-		t.s.Start(api.Request{Shard: t.req.Shard, Call: call}, done)
+		req := api.Request{Shard: t.req.Shard, Call: call}
+		t.s.Start(req, func(reply *api.Reply, err error) {
+			if err != nil && api.EffectOf(err) == api.EffectNone && t.s.AtLeader != nil {
+				t.s.AtLeader(req, done)
+				return
+			}
+			done(reply, err)
+		})
 	},
 		func(err error) {
 			t.s.Machine.cfg.Logger.Info("messages were received for a consumer but never delivered to it, and could not be made ready again; they stay in flight until their visibility timeout ends", "set", t.s.Machine.cfg.Set, "err", err)

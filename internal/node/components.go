@@ -178,6 +178,7 @@ func (n *Node) buildDelivery() (err error) {
 	n.push, err = service.New(service.Config{
 		Self: o.ID, Allow: o.PushAllow, PerHost: o.PushPerHost, Mail: o.Mail, SMS: o.SMS, Dial: o.DialEndpoint, Notifications: n.notifications,
 		Listeners: []net.Listener{o.HTTP, o.TCP, o.Peer, o.Admin, o.Link.Listener},
+		Peers:     n.network,
 		Router:    n.router, Meta: n.meta, MetadataChanged: n.metadataCache.Changed, Leader: n.sets.Leader, Decrypt: n.vault.Subscription,
 		Context: n.ctx, Go: n.wg.Go, Clock: n.clock, Logger: n.log,
 	})

@@ -65,12 +65,14 @@
 // # Stop order
 //
 //  1. /readyz fails. The front ends stop accepting, end their long polls and finish their requests.
-//  2. Push deliveries and alarm notifications in progress finish.
+//  2. Alarm notifications in progress finish.
 //  3. The site service drains its link.
-//  4. The node's context ends, and Stop waits for all background loops. Then jobs and transfers stop.
-//  5. The replicas transfer their leaderships and stop.
-//  6. The link and the transport close. They stay open until now, because a leadership transfer needs them.
-//  7. The stores close, and the data directory is released.
+//  4. The replicas transfer their leaderships, and go on as followers. The new leaders take over the pushes.
+//  5. Push deliveries in progress finish, and record their outcomes at the new leaders.
+//  6. The node's context ends, and Stop waits for all background loops. Then jobs and transfers stop.
+//  7. The replicas answer the requests that they have proposed, and stop.
+//  8. The link closes. The transport waits until its peers have all their answers, and closes.
+//  9. The stores close, and the data directory is released.
 //
 // # Files
 //

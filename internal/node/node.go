@@ -275,19 +275,20 @@ func (n *Node) fail(err error) {
 	n.opt.Failed(err)
 }
 
-// Stop stops the node from the top down: first the front ends, then push deliveries; then it transfers leadership and stops
-// everything else. When ctx ends, the remaining components stop immediately.
+// Stop stops the node in the order that the package comment lists. It answers the requests that the node has accepted,
+// and refuses the others without effect. When ctx ends, the remaining components stop immediately.
 func (n *Node) Stop(ctx context.Context) error {
 	// After a failed start, the components that were not built yet are nil.
 	n.health.Draining.Set(true)
 	err := n.interrupted.waitAfter(ctx, n.clock, n.stopFrontends)
-	if n.push != nil {
-		n.push.Stop(ctx)
-	}
 	if n.monitoring != nil {
 		n.monitoring.StopAlarms(ctx)
 	}
 	n.site.Drain(ctx)
+	n.sets.Resign(ctx)
+	if n.push != nil {
+		n.push.Stop(ctx)
+	}
 	n.cancel()
 	n.wg.Wait()
 	if n.mover != nil {
@@ -297,6 +298,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.sets.Stop(ctx)
 	n.site.Close()
 	if n.network != nil {
+		n.network.Drain(ctx)
 		n.network.Close()
 	}
 	err = errors.Join(err, n.sets.Close())

@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/contact"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/cluster/settings"
+	"github.com/opencmq/cmq/internal/delivery/push/service"
 	"github.com/opencmq/cmq/internal/iam/quota"
 	"github.com/opencmq/cmq/internal/observe/monitor"
 	"github.com/opencmq/cmq/internal/raft/set"
@@ -71,6 +72,8 @@ func (p peerHandler) Call(from api.NodeID, payload []byte, expires time.Time, re
 		return p.n.clockCheck.Serve(reply)
 	case payload[0] == settings.RequestTag:
 		return inBackground(p.n.settings.HandleRequest)
+	case payload[0] == service.AttemptsRequestTag:
+		return inBackground(p.n.push.ServeAttempts)
 	case payload[0] == quota.ReportTag:
 		return p.n.quotas.ReceiveReport(from, payload[1:], reply)
 	}

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"time"
@@ -28,6 +29,7 @@ func encodeRelayed(leader api.NodeID, request []byte) []byte {
 
 // relay forwards another node's request to the leader and returns the leader's answer. It answers api.ErrDropped, without
 // forwarding, if this node has not heard from the leader recently either. The request keeps its expiry time.
+// A long poll ends with api.ErrStopping when this node stops.
 func (r *Router) relay(payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending {
 	if len(payload) < 9 {
 		reply(nil, errCodec)
@@ -53,7 +55,16 @@ func (r *Router) relay(payload []byte, expires time.Time, reply func([]byte, err
 	}
 	a := &attempt{q: &leaderRequest{r: r, set: set}}
 	a.shard = req.Shard
+	var poll context.Context // ends when the poll is answered or the node stops
+	answered := func() {}
+	if req.Wait() > 0 {
+		poll, answered = context.WithCancel(r.cfg.Context)
+	}
 	pending := r.send(node, set, req, outgoing{request, keepExpiry(expires), func(answer []byte, err error) {
+		answered()
+		if poll != nil && errors.Is(err, context.Canceled) {
+			err = api.ErrStopping
+		}
 		if err != nil {
 			answer = encodeAnswer(nil, nil, err)
 		}
@@ -61,6 +72,9 @@ func (r *Router) relay(payload []byte, expires time.Time, reply func([]byte, err
 			a.onLateReply(answer)
 		}
 	}, a.onLateReply})
+	if poll != nil {
+		context.AfterFunc(poll, pending.Cancel) // no effect after the answer
+	}
 	return r.releasingIfDropped(set, req, pending)
 }
 

@@ -31,7 +31,7 @@ var mayUseRealTime = map[string][]string{
 	"socket deadlines and timeouts of network I/O": {
 		"frontend/http1", "frontend/tlsconn", "frontend/httpcall/peer.go", "frontend/cmqtcp/conn.go", "frontend/cmqtcp/server.go", "frontend/cmqtcp/frame.go",
 		"frontend/cmqtcp/outbox.go", "admin/console/console.go", "raft/transport", "site/link", "delivery/push/mail", "delivery/push/web/client.go",
-		"delivery/push/service", "observe/monitor/service.go", "base/httpclient",
+		"delivery/push/service", "observe/monitor/service.go", "base/httpclient", "frontend/cmqtcp/shutdown.go",
 	},
 	"timeout of a request of a client or operator, which must not fail because the node's clock is advanced meanwhile": {
 		"frontend/guard.go", "frontend/httpcall/await.go", "frontend/httpcall/call.go", "frontend/cmqhttp/api3.go", "frontend/cmqhttp/handler.go",

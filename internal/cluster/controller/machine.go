@@ -64,6 +64,7 @@ var (
 	_ set.Machine             = (*Machine)(nil)
 	_ set.ClockOffsetKeeper   = (*Machine)(nil)
 	_ set.CostlyChangeCounter = (*Machine)(nil)
+	_ set.ReplyHolder         = (*Machine)(nil)
 )
 
 // waiter is a request that waits for its reply. command is nil for a query.
@@ -240,6 +241,9 @@ func (m *Machine) Close() {
 func (m *Machine) Abandon() {
 	m.failProposals(func(proposal) bool { return true }, api.ErrUnknownOutcome)
 }
+
+// OwesReplies implements set.ReplyHolder.
+func (m *Machine) OwesReplies() bool { return len(m.inFlight) > 0 }
 
 // Waiting returns the approximate size in bytes of the requests that are not proposed yet.
 func (m *Machine) Waiting() int { return m.bytes }

@@ -77,6 +77,6 @@ func (m *Manager) RestorePreferredLeaders() {
 // balances leaders by changing the order of a set's replicas.
 func (m *Manager) maybeTransferLeadership(h *Replica) {
 	if preferred := m.preferredLeader(h); preferred != 0 && preferred != m.cfg.Self && h.Host.Status().Leading {
-		h.Host.Exec(func(now set.Now) { h.Raft.TransferTo(now, preferred) })
+		h.Host.Exec(func(now set.Now) { h.Raft.PlanTransferTo(now, preferred) })
 	}
 }

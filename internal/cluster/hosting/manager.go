@@ -59,6 +59,7 @@ type Events struct {
 // Router is the part of route.Router that a Manager uses.
 type Router interface {
 	LeaderChanged(id api.SetID, leader api.NodeID)
+	StartHere(id api.SetID, req api.Request, done func(*api.Reply, error)) api.Pending
 }
 
 // Config is what a Manager needs.
@@ -178,6 +179,9 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		ListedOnlyAtOtherSite: func(id api.ShardID) bool { return listedOnlyAtOtherSite(m.cfg.Meta.Table(), id) },
 	})
 	h.Service = &engine.Service{Machine: machine, Loop: h, Go: h.work.Go, Reading: m.timeReading(h.ID)}
+	h.Service.AtLeader = func(req api.Request, done func(*api.Reply, error)) api.Pending {
+		return m.cfg.Router.StartHere(h.ID, req, done)
+	}
 	return machine
 }
 

@@ -161,7 +161,16 @@ func (s *Registry) PurgeMetadataLog() {
 	}
 }
 
-// Stop stops all replicas in parallel. Each leader first transfers its leadership.
+// Resign transfers all leaderships that another node can take, and waits for that. The replicas keep running.
+func (s *Registry) Resign(ctx context.Context) {
+	var wg sync.WaitGroup
+	for _, h := range s.All() {
+		wg.Go(func() { h.Host.Resign(ctx) })
+	}
+	wg.Wait()
+}
+
+// Stop stops all replicas in parallel. Each first resigns, and answers the requests that it has proposed.
 func (s *Registry) Stop(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, h := range s.All() {

@@ -113,6 +113,16 @@ func (n *Network) Close() {
 	}
 }
 
+// Drain ends the calls in both directions in an orderly way; see transport.Transport.Drain. It waits no longer than a
+// caller waits for its answer.
+func (n *Network) Drain(ctx context.Context) {
+	ctx, cancel := clock.WithTimeout(ctx, n.cfg.Clock, liveness.RequestWait)
+	defer cancel()
+	if t := n.transport.Load(); t != nil {
+		t.Drain(ctx)
+	}
+}
+
 // AnnounceIdentity tells the transport to which cluster the node now belongs, according to the stored identity.
 func (n *Network) AnnounceIdentity() {
 	if t := n.transport.Load(); t != nil {

@@ -42,6 +42,8 @@ type Config struct {
 	Targets map[api.Protocol]Target
 	// Notifications builds the content for subscriptions with a format of SNS. It is nil in an agent, which has no such subscriptions.
 	Notifications *notification.Builder
+	// AttemptsElsewhere returns how many attempts former leaders of the set have in flight for a shard. It may be nil.
+	AttemptsElsewhere func(context.Context, api.SetID, api.ShardID) int
 	// Paused reports whether a subscription is paused now, which Update may not have been told yet. It may be nil.
 	Paused func(api.ShardID) bool
 	Agent  string      // the name of this agent; empty if the Dispatcher runs in the cluster
@@ -66,11 +68,11 @@ type Dispatcher struct {
 	logLimit *rate.Limiter   // for the lines that name single messages; the leader of the set logs the totals
 	ctx      context.Context // for attempts
 	cancel   context.CancelFunc
-	workers  sync.WaitGroup
-	attempts sync.WaitGroup
+	attempts sync.WaitGroup // the confirmations, and the closed workers that still run
 
 	mu            sync.Mutex
 	byShard       map[api.ShardID]*worker
+	finishing     map[api.ShardID][]*worker    // the closed workers that still run
 	confirmations map[api.ShardID]confirmation // of the listed subscriptions that are not confirmed
 	closed        bool
 }
@@ -79,6 +81,7 @@ type Dispatcher struct {
 func New(cfg Config) *Dispatcher {
 	cfg.Clock = clock.OrReal(cfg.Clock)
 	d := &Dispatcher{cfg: cfg, logLimit: rate.NewLimiter(1, logBurst), byShard: make(map[api.ShardID]*worker)}
+	d.finishing = make(map[api.ShardID][]*worker)
 	d.confirmations = make(map[api.ShardID]confirmation)
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	return d
@@ -127,7 +130,7 @@ func (d *Dispatcher) replace(former []api.ShardID, outlets []Outlet) {
 		case c == nil:
 			d.open(shard, o)
 		case c.set != o.Set: // the topic has moved
-			c.close()
+			d.closeLocked(shard, c)
 			d.open(shard, o)
 		case !c.serves(o):
 			c.change(o)
@@ -135,20 +138,18 @@ func (d *Dispatcher) replace(former []api.ShardID, outlets []Outlet) {
 	}
 	for _, shard := range former {
 		if c := d.byShard[shard]; c != nil && !wanted[shard] {
-			c.close()
-			delete(d.byShard, shard)
+			d.closeLocked(shard, c)
 		}
 	}
 }
 
 func (d *Dispatcher) open(shard api.ShardID, o Outlet) {
 	c := &worker{d: d, set: o.Set, task: clock.StartTask(d.cfg.Clock), wake: make(chan struct{}, 1), scheduler: scheduler.New(o.Topic, o.Subscription), outlet: o}
-	c.runners.group = &d.attempts
+	c.runners.group = &c.running
 	c.scheduler.SetMayWatch(o.MayWatch)
 	c.ctx, c.stop = context.WithCancel(d.ctx)
 	d.byShard[shard] = c
-	d.workers.Add(1)
-	go c.run()
+	c.running.Go(func() { c.run(shard) })
 }
 
 // Close stops receiving and waits for the attempts in flight. When ctx ends, it cancels them. The next leader then delivers those
@@ -158,11 +159,9 @@ func (d *Dispatcher) Close(ctx context.Context) {
 	d.closed = true
 	d.updateConfirmations(slices.Collect(maps.Keys(d.confirmations)), nil)
 	for shard, c := range d.byShard {
-		c.close()
-		delete(d.byShard, shard)
+		d.closeLocked(shard, c)
 	}
 	d.mu.Unlock()
-	d.workers.Wait()
 	stopCancel := context.AfterFunc(ctx, d.cancel)
 	d.attempts.Wait()
 	stopCancel()

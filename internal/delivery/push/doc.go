@@ -13,6 +13,7 @@
 // A message's receive count is its number of attempts. So a change of leader loses neither the pending messages, nor their attempt
 // counts, nor the times of their retries. An attempt in flight continues on the old leader, which reports the outcome to the new
 // one. A message is delivered twice only if a node fails after the endpoint has accepted it and before the node has recorded that.
+// The old leader's attempts count against a fixed concurrency at the new one; see handover.go.
 //
 // Package scheduler makes all decisions, with one Scheduler for each worker. This package has the goroutines, the clock and the
 // calls. During a backlog, attempts reuse the goroutines of earlier attempts (see runners), and an attempt starts a

@@ -21,6 +21,7 @@ type worker struct {
 	stop context.CancelFunc
 	wake chan struct{} // capacity 1; signals that the scheduler's next step may have changed
 
+	running sync.WaitGroup // the goroutine that receives, and those of the attempts
 	runners runners
 	deletes deleteJoiner
 
@@ -53,14 +54,20 @@ func (c *worker) serves(o Outlet) bool {
 func (c *worker) changed() { c.task.Wake(c.wake) }
 
 // run receives messages and starts attempts until the worker is stopped.
-func (c *worker) run() {
-	defer c.d.workers.Done()
+func (c *worker) run(shard api.ShardID) {
 	defer c.task.End()
+	recount := c.countElsewhere(shard)
 	for c.ctx.Err() == nil {
+		if !recount.IsZero() && clock.Until(c.d.cfg.Clock, recount) <= 0 {
+			recount = c.countElsewhere(shard)
+		}
 		c.mu.Lock()
 		step := c.scheduler.Next(clock.Instant(c.d.cfg.Clock))
 		c.mu.Unlock()
 		if step.Ask.Call == nil {
+			if !recount.IsZero() { // a pause may end early
+				step.Until = recount
+			}
 			c.pause(step)
 			continue
 		}

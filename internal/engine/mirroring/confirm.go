@@ -179,6 +179,19 @@ func (sd *Sender) StillReplies(unit api.ShardID) bool {
 	return s != nil && s.Role == broker.HandedOver && (len(s.heldReplies) > 0 || sd.cfg.Now() < s.readUntil)
 }
 
+// HoldsReplies reports whether any reply waits for a mirror.
+func (sd *Sender) HoldsReplies() bool {
+	if sd.leadership == nil {
+		return false
+	}
+	for _, s := range sd.leadership.unsettled {
+		if len(s.heldReplies) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // failHeldReplies fails all replies that wait at a stream.
 func (sd *Sender) failHeldReplies(s *stream) {
 	waiting := s.heldReplies

@@ -51,6 +51,8 @@ type conn struct {
 	nextDeadline time.Time
 	timer        *time.Timer
 
+	refusing   atomic.Bool  // the server is stopping; see shutdown.go
+	usedAt     time.Time    // when the reader last began to read, or Shutdown saw a call; guarded by mu
 	draining   atomic.Bool  // no more frames are read; set under mu
 	unanswered atomic.Int32 // requests that have ended but whose response is not yet in the outbox
 }
@@ -196,6 +198,7 @@ func (c *conn) refreshDeadline() error {
 		return errDrained
 	}
 	now, idle := time.Now(), c.server.config.IdleTimeout
+	c.usedAt = now
 	if c.caller == nil || now.Sub(c.deadlineSetAt) < idle/4 {
 		return nil
 	}
@@ -224,6 +227,13 @@ func (c *conn) drain() {
 	c.mu.Lock()
 	c.draining.Store(true)
 	c.net.SetReadDeadline(time.Unix(1, 0))
+	c.mu.Unlock()
+	c.endPolls()
+}
+
+// endPolls ends all long polls.
+func (c *conn) endPolls() {
+	c.mu.Lock()
 	polls := c.polls.all()
 	for _, r := range polls {
 		c.endLocked(r)
@@ -305,6 +315,9 @@ func (c *conn) handle(frame []byte, owned bool) error {
 		c.startJoined()
 	}
 	switch {
+	case c.refusing.Load():
+		c.respond(head{e.seqno, e.cmd, resultNotAuthorized, textStopping, nil})
+		return nil
 	case e.cmd == cmdAuth:
 		return c.auth()
 	case !c.refreshCaller():

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -195,13 +196,11 @@ func (s *Server) Recheck() {
 // Used lists the access keys that were used since the last call.
 func (s *Server) Used() []string { return s.verifier.Used() }
 
-// Shutdown drains all connections: it stops reading, ends the long polls, and answers the requests in progress. When ctx ends, it
-// aborts the remaining connections. The caller must close the listeners first.
+// Shutdown refuses new requests, ends the long polls, answers the requests in progress, and closes all connections.
+// When ctx ends, it aborts the remaining ones. The caller must close the listeners first.
 func (s *Server) Shutdown(ctx context.Context) error {
 	conns := s.tracker.close()
-	for _, c := range conns {
-		c.drain()
-	}
+	refuseUntilQuiet(ctx, slices.Clone(conns))
 	done := make(chan struct{})
 	go func() {
 		s.running.Wait()

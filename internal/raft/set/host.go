@@ -53,6 +53,7 @@ type Host struct {
 	timeline    timeline         // belongs to the loop
 	arrival     atomic.Int64     // arrival time of the oldest call in inbox; 0 if unknown
 	utilization utilizationMeter // belongs to the loop
+	noSuccessor bool             // Resign has given up; belongs to the loop
 }
 
 // delivery is a message from another replica.
@@ -153,45 +154,6 @@ func (h *Host) PeerDown(id api.NodeID) {
 
 func (h *Host) signal() {
 	wake.Signal(h.wake)
-}
-
-// Stop tries to transfer leadership until ctx ends, and then stops the goroutines. The store stays open.
-func (h *Host) Stop(ctx context.Context) {
-	h.handOver(ctx)
-	h.stop()
-	h.done.Wait()
-}
-
-// handOver repeats the leadership transfer until another node leads. It has to stay running, because the chosen follower may have
-// stopped too, and a candidate needs this node's vote. It gives up when no follower could be asked for one election timeout.
-func (h *Host) handOver(ctx context.Context) {
-	tick := clock.NewTicker(h.cfg.Clock, TickInterval)
-	defer tick.Stop()
-	for idleTicks := 0; idleTicks <= h.r.cfg.ElectionTicks; idleTicks++ {
-		changed := h.Changed()
-		type answer struct{ asked, possible bool }
-		answers := make(chan answer, 1)
-		if !h.Exec(func(now Now) { answers <- answer{h.r.transferring(now), h.r.canTransfer() || h.r.leaderless()} }) {
-			return
-		}
-		select {
-		case a := <-answers:
-			if !a.possible {
-				return
-			}
-			if a.asked {
-				idleTicks = 0
-			}
-		case <-ctx.Done():
-			return
-		}
-		select {
-		case <-changed:
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-	}
 }
 
 func (h *Host) loop(ctx context.Context) {

@@ -41,7 +41,9 @@ func (r *Replica) watchDisk(now Now) {
 }
 
 // Transfer asks the most suitable follower to take over, if this replica leads. It reports whether there is such a follower.
-func (r *Replica) Transfer(now Now) bool { return r.handOver(now, func(uint64) bool { return true }) }
+func (r *Replica) Transfer(now Now) bool { return r.handOver(now, anyFollower) }
+
+func anyFollower(uint64) bool { return true }
 
 // transferring calls Transfer unless a transfer is in progress, and reports whether one is in progress afterwards. Raft abandons a
 // transfer after one election timeout.
@@ -60,6 +62,15 @@ func (r *Replica) handOver(now Now, may func(id uint64) bool) bool {
 	if r.leader != r.id {
 		return false
 	}
+	best := r.successor(now, may)
+	if best != nil {
+		r.rn.TransferLeader(best.id)
+	}
+	return best != nil
+}
+
+// successor returns the most suitable follower that may accepts, or nil. This replica must lead.
+func (r *Replica) successor(now Now, may func(id uint64) bool) *transferCandidate {
 	var best *transferCandidate
 	for id, p := range r.rn.Status().Progress {
 		node := api.NodeID(id)
@@ -67,15 +78,15 @@ func (r *Replica) handOver(now Now, may func(id uint64) bool) bool {
 			continue
 		}
 		peer := r.disks.peers[node]
+		if peer.stopping {
+			continue
+		}
 		h := &transferCandidate{id, p.Match, r.caughtUp(p.Match), peer.space, peer.activeUntil}
 		if best == nil || h.before(best) {
 			best = h
 		}
 	}
-	if best != nil {
-		r.rn.TransferLeader(best.id)
-	}
-	return best != nil
+	return best
 }
 
 // isActive reports whether a follower has answered a heartbeat or an append request within the election timeout, and
@@ -225,6 +236,7 @@ func (r *Replica) stopLeading() {
 	r.leading, r.pendingProposals, r.refused, r.members = false, 0, nil, membership{}
 	r.linger = linger{answered: r.linger.answered}
 	r.thrifty = thrifty{}
+	r.planned = plannedTransfer{}
 	r.machine.Follow()
 	r.reads.fail(&api.NotLeaderError{Set: r.set, Leader: r.leader})
 }
@@ -312,6 +324,9 @@ func (r *Replica) propose(now Now) {
 	if !r.maybeLead(now) || r.rn.BasicStatus().LeadTransferee != raft.None {
 		return
 	}
+	if r.stopping.closing || (r.stopping.begun && r.stepAside(now)) || r.stepPlannedTransfer(now) {
+		return
+	}
 	for r.pendingProposals < maxPendingProposals {
 		if r.refused == nil {
 			waiting := r.machine.Waiting()
@@ -345,13 +360,44 @@ func (r *Replica) propose(now Now) {
 // TransferTo transfers leadership to the given node if that node is active, has caught up, and has at least as much disk space as
 // this one. It reports whether it started the transfer.
 func (r *Replica) TransferTo(now Now, node api.NodeID) bool {
-	if !r.leading || r.disks.peers[node].space > r.space() {
-		return false
-	}
-	p, ok := r.rn.Status().Progress[uint64(node)]
-	if !ok || !r.isActive(now, node) || p.IsLearner || !r.caughtUp(p.Match) {
+	if !r.mayTransferTo(now, node) {
 		return false
 	}
 	r.rn.TransferLeader(uint64(node))
 	return true
+}
+
+func (r *Replica) mayTransferTo(now Now, node api.NodeID) bool {
+	if !r.leading || r.disks.peers[node].space > r.space() || r.disks.peers[node].stopping {
+		return false
+	}
+	p, ok := r.rn.Status().Progress[uint64(node)]
+	return ok && r.isActive(now, node) && !p.IsLearner && r.caughtUp(p.Match)
+}
+
+// plannedTransfer is a leadership transfer that waits for the replies to the proposed requests.
+type plannedTransfer struct {
+	to       api.NodeID // 0: none
+	settleBy time.Duration
+}
+
+// PlanTransferTo is TransferTo for a transfer that is not urgent. The leader first stops proposing, and waits up to
+// settleTimeout for the replies that it owes. A reply that waits for a mirror would otherwise fail.
+func (r *Replica) PlanTransferTo(now Now, node api.NodeID) {
+	if r.planned.to == 0 && r.mayTransferTo(now, node) {
+		r.planned = plannedTransfer{to: node, settleBy: now.Mono + settleTimeout}
+	}
+}
+
+// stepPlannedTransfer starts a planned transfer when it is due. It reports whether the replica must propose nothing.
+func (r *Replica) stepPlannedTransfer(now Now) bool {
+	to := r.planned.to
+	if to == 0 {
+		return false
+	}
+	if r.owesReplies() && now.Mono < r.planned.settleBy {
+		return true
+	}
+	r.planned = plannedTransfer{}
+	return r.TransferTo(now, to)
 }

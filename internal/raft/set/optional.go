@@ -135,3 +135,12 @@ type ArrivalReporter interface {
 	// when the replica lost leadership. The slice is valid until the next entry is applied.
 	TakeArrivals() []time.Duration
 }
+
+// ReplyHolder is a Machine whose replies may wait beyond the leadership in which their requests were proposed, or for
+// more than their entries.
+//
+// Without it, a stopping replica waits only for the entries that it has proposed as the current leader (stopping.go).
+type ReplyHolder interface {
+	// OwesReplies reports whether a request that may have taken effect has no reply yet.
+	OwesReplies() bool
+}

@@ -163,6 +163,8 @@ type Replica struct {
 	digests       digests
 	disks         disks
 	members       membership
+	stopping      stopping
+	planned       plannedTransfer
 	pause         func(time.Duration) error // sleep function for background jobs; nil disables throttling
 
 	envelopes []Envelope
@@ -484,6 +486,7 @@ func (r *Replica) send(now Now, m *raftpb.Message) {
 			m.LogTerm = &term
 		}
 	}
+	r.addStoppingHint(m)
 	if m.GetType() == raftpb.MsgApp {
 		r.trimProbe(m)
 	}

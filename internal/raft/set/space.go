@@ -38,6 +38,7 @@ type peerDisk struct {
 	at          time.Duration
 	raftSeenAt  time.Duration // time of the peer's latest Raft message; 0 if none
 	activeUntil time.Duration // see Replica.isActive
+	stopping    bool          // the peer's node is stopping, so it should not lead
 	space       Space
 	memory      Pressure
 	budget      int64 // see Message.Budget

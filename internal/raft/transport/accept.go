@@ -162,6 +162,9 @@ func (t *Transport) unregister(key incomingKey, w *wire) {
 func (t *Transport) serve(w *wire, h hello) error {
 	q := newQueue(1<<16, 64<<20)
 	s := &server{t: t, from: h.from, queue: q, running: make(map[uint64]api.Pending), unsent: map[uint64]*unsentReply{}}
+	if h.kind.carriesCalls() {
+		defer t.addServer(s)()
+	}
 	if h.kind != control {
 		w.conn.(*deadlineConn).onRead = progressReporter(q, clock.WakeInterval)
 	}

@@ -38,6 +38,8 @@ type calls struct {
 	mu      sync.Mutex
 	last    uint64
 	pending map[uint64]*pendingCall
+
+	draining bool // the peer is stopping, and no call may start; see drain.go
 }
 
 type pendingCall struct {
@@ -56,6 +58,9 @@ func (l *link) start(payload []byte, expires time.Time, done func([]byte, error)
 	c := &l.calls
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.draining {
+		return nil, &UnreachableError{l.to}
+	}
 	p := &pendingCall{l: l, id: c.last + 1, expires: expires, done: done, late: late}
 	switch l.queue.push(item{typ: typeRequest, id: p.id, payload: payload, call: p}, len(payload)) {
 	case pushFull:
@@ -105,12 +110,14 @@ func (c *calls) markCancelled(p *pendingCall) bool {
 	return true
 }
 
-// remove removes a call from the table and returns it, or nil if it is not there.
-func (c *calls) remove(id uint64) *pendingCall {
+// removeCall removes a call from the table and returns it, or nil if it is not there.
+func (l *link) removeCall(id uint64) *pendingCall {
+	c := &l.calls
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.pending[id]
 	delete(c.pending, id)
+	l.maybeConfirmDrainedLocked()
 	return p
 }
 
@@ -162,7 +169,11 @@ func (l *link) handleReply(h header, payload []byte) error {
 		return errFrameSize
 	}
 	id, body := binary.LittleEndian.Uint64(payload), payload[8:]
-	p := l.calls.remove(id)
+	if id == drainID {
+		l.setDraining(true)
+		return nil
+	}
+	p := l.removeCall(id)
 	switch {
 	case p == nil:
 		return nil // the call was made on an earlier connection
@@ -189,6 +200,9 @@ type server struct {
 	mu      sync.Mutex
 	running map[uint64]api.Pending // a nil value is a call that is being started; only the reader can see that state
 	unsent  map[uint64]*unsentReply
+
+	draining bool // the dialler was asked to stop calling; see drain.go
+	drained  bool // it has confirmed that all its calls have ended
 }
 
 // unsentReply is a large reply that the writer has not reached yet. It is dropped if its caller cancels, or
@@ -316,6 +330,10 @@ func (s *server) cancel(payload []byte) error {
 		return errFrameSize
 	}
 	id := binary.LittleEndian.Uint64(payload)
+	if id == drainID {
+		s.confirmDrained()
+		return nil
+	}
 	if p, runs := s.finish(id); runs {
 		p.Cancel()
 		s.queue.pushAlways(item{typ: typeReply, flags: replyFailed, id: id})

@@ -24,4 +24,6 @@
 // busy. A connection with invalid data (a bad checksum or length, or a message that does not parse) is closed and dialled again.
 //
 // Pings are small, so they do not prove that data gets through. stalls.go detects a bulk or call connection that delivers nothing.
+//
+// Before an orderly stop, Drain ends the calls without an unknown outcome (drain.go).
 package transport

@@ -58,6 +58,6 @@ func (p *pendingCall) dropIfGivenUp() bool {
 	if !p.cancelled.Load() {
 		return false
 	}
-	p.l.calls.remove(p.id)
+	p.l.removeCall(p.id)
 	return true
 }

@@ -195,6 +195,7 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 	l.queue.open() // first, because StartControl uses a link as soon as it has a connection
 	l.setConn(w.conn)
 	defer l.setConn(nil)
+	defer l.setDraining(false)
 	l.t.counters.Connects.Add(1)
 	if l.t.cfg.Auth == nil && !l.t.connectedWithoutAuth.Swap(true) && l.t.cfg.OnTLSChange != nil {
 		l.t.cfg.OnTLSChange()

@@ -130,6 +130,7 @@ type Transport struct {
 	closed   bool
 	peers    map[api.NodeID]*peer
 	accepted map[incomingKey]*incoming
+	servers  map[*server]struct{}    // of the accepted call connections
 	peerInfo map[api.NodeID]NodeInfo // from each peer's latest handshake
 	usedTLS  map[api.NodeID]bool     // peers that have ever used TLS
 }
@@ -161,6 +162,7 @@ func New(cfg Config) *Transport {
 		terms:    terms{bySet: make(map[api.SetID]uint64)},
 		peers:    make(map[api.NodeID]*peer),
 		accepted: make(map[incomingKey]*incoming),
+		servers:  make(map[*server]struct{}),
 		peerInfo: make(map[api.NodeID]NodeInfo),
 		usedTLS:  make(map[api.NodeID]bool),
 	}
@@ -433,8 +435,8 @@ func (t *Transport) Close() {
 	t.peers = nil
 	t.publishLocked()
 	t.mu.Unlock()
+	t.cfg.Listener.Close() // first, so that a peer that redials is refused and sends nothing
 	t.cancel()
-	t.cfg.Listener.Close()
 	for _, p := range peers {
 		p.wg.Wait()
 	}

@@ -256,11 +256,14 @@ func (l *Link) handler(s Service, allowed bool) Handler {
 	}
 }
 
-// Drain tells the calling nodes to change to another node. It waits for that until ctx ends, but no longer than downAfter. When it
-// returns, no handler is running. Outgoing calls of this node are not affected.
+// drainRoundTrips is what a calling node needs to learn of a drain, open another session, and get its last responses.
+const drainRoundTrips = 10
+
+// Drain tells the calling nodes to change to another node. It waits for that until ctx ends, but no longer than
+// downAfter and drainRoundTrips. When it returns, no handler is running. Outgoing calls of this node are not affected.
 func (l *Link) Drain(ctx context.Context) {
 	l.draining.Store(true)
-	ctx, cancel := context.WithTimeout(ctx, downAfter)
+	ctx, cancel := context.WithTimeout(ctx, downAfter+l.roundTrips(drainRoundTrips))
 	defer cancel()
 	for _, c := range l.allCallers(false) {
 		select {

@@ -241,10 +241,20 @@ func (l *Link) retire(s *session) {
 	}
 	l.mu.Unlock()
 	l.failSent(func(c *call) bool { return c.session == s && c.service == Replication })
+	wait := linger
+	if s.responsive() { // its node is stopping, and a reply may wait for a mirror at this site
+		wait += l.roundTrips(2)
+	}
 	l.wg.Go(func() {
-		sleep(s.ctx, linger)
+		sleep(s.ctx, wait)
 		s.end(errRetired)
 	})
+}
+
+// roundTrips returns the time for n round trips. A longer round trip than linger is that of a full link, and counts as
+// linger.
+func (l *Link) roundTrips(n time.Duration) time.Duration {
+	return n * min(time.Duration(l.roundTrip.Load()), linger)
 }
 
 // addConn adds a connection to the session.

@@ -37,6 +37,7 @@ type flowControl struct {
 	limit       *rate.Limiter // nil: none
 	perSec      int           // of limit
 	inFlight    int
+	elsewhere   int       // attempts in flight on former leaders
 	extra       int       // attempts in flight that are Attempt.Extra
 	bytes       int       // of the bodies in flight
 	lastReceive time.Time // when the last receive was answered
@@ -140,7 +141,7 @@ func (g *flowControl) isAtRateLimit(now time.Time) bool {
 
 // allowed is next without the rate limit.
 func (g *flowControl) allowed(now time.Time) permit {
-	free := g.concurrency() - g.inFlight
+	free := g.concurrency() - g.inFlight - g.elsewhere
 	switch {
 	case now.Before(g.throttledUntil):
 		return permit{until: g.throttledUntil}

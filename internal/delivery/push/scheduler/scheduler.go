@@ -107,6 +107,12 @@ func lowerLimit(a, b int) int {
 // receives. A watch locks nothing, does not count as traffic and also waits at a mirror, so it can wait for minutes.
 func (c *Scheduler) SetMayWatch(may bool) { c.mayWatch = may }
 
+// FixedConcurrency reports whether the subscription's settings prescribe its concurrency.
+func (c *Scheduler) FixedConcurrency() bool { return c.flow.fixed > 0 }
+
+// SetAttemptsElsewhere sets how many attempts of former leaders count against the concurrency.
+func (c *Scheduler) SetAttemptsElsewhere(attempts int) { c.flow.elsewhere = attempts }
+
 // CircuitOpen reports whether the circuit breaker is open: the endpoint is unavailable. Only probes are attempted.
 func (c *Scheduler) CircuitOpen() bool { return c.flow.breaker.IsOpen() }
 

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// stopTimeout is how long a stopping node waits for deliveries in progress before it transfers its leaderships.
+	// stopTimeout is how long a stopping node waits for deliveries in progress.
 	stopTimeout = 10 * time.Second
 	// outletsMinInterval is the minimum time between two updates of the dispatcher by Run, however often the metadata changes.
 	outletsMinInterval = 50 * time.Millisecond
@@ -60,6 +60,7 @@ type Config struct {
 
 	Router Router
 	Meta   Meta
+	Peers  Peers
 	// MetadataChanged returns a channel that is closed when the metadata next changes.
 	MetadataChanged func() <-chan struct{}
 	// Leader returns the leader of a set as the local replica knows it, or 0.
@@ -159,6 +160,7 @@ func (p *Service) createDispatcher() (err error) {
 	}
 	p.dispatcher = push.New(push.Config{
 		Do: p.doPush, Paused: p.paused, Clock: p.cfg.Clock, Logger: p.cfg.Logger, Targets: targets, Notifications: p.cfg.Notifications,
+		AttemptsElsewhere: p.attemptsElsewhere,
 	})
 	return nil
 }
