@@ -121,7 +121,8 @@ func TestRefusedResendDoesNotNameAHiddenQueue(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		s := newAccessFixture(t)
 		s.must(s.root, "CreateQueue queueName=failed", "CreateQueue queueName=salaries maxMsgSize=1024", "CreateTopic topicName=news",
-			"Subscribe topicName=news subscriptionName=pay protocol=queue endpoint=salaries deadLetterQueueName=failed",
+			"Subscribe topicName=news subscriptionName=pay protocol=queue endpoint=salaries deadLetterQueueName=failed"+
+				" notifyContentFormat=SNS_RAW",
 			"PublishMessage topicName=news msgBody="+strings.Repeat("x", 1025))
 		require.Eventually(t, func() bool { return s.active("failed") == 1 }, 48*time.Hour, time.Second)
 		user := s.user(adminapi.Grant{Policy: "manager"}, s.policy("no-salaries", "deny", "*", "qcs::tdmq:::queue/salaries"))
