@@ -130,6 +130,9 @@ type PublishedMessage struct {
 	TopicSequence string
 
 	FirstAttempt time.Time
+	// Uncounted is the part of the time since Published that does not count towards the retention and the retries:
+	// pauses, waits behind a replay, and the time before a redrive.
+	Uncounted time.Duration
 }
 
 // wirePublished is a message in the response to ReceiveSubscriptionMessage.
@@ -140,6 +143,7 @@ func (w *wirePublished) UnmarshalJSON(data []byte) error {
 		Published  int64    `json:"publishTimeMs"`
 		Visible    int64    `json:"nextVisibleTimeMs"`
 		First      int64    `json:"firstDequeueTimeMs"`
+		Uncounted  int64    `json:"uncountedMs"`
 		Tags       []string `json:"msgTag"`
 		RoutingKey string   `json:"routingKey"`
 	}
@@ -147,6 +151,7 @@ func (w *wirePublished) UnmarshalJSON(data []byte) error {
 	*w = wirePublished{
 		m.ID, m.Handle, []byte(m.Body), time.UnixMilli(rest.Published), time.UnixMilli(rest.Visible), m.DequeueCount, rest.Tags, rest.RoutingKey,
 		m.Headers, m.GroupID, m.DedupID, m.Priority, m.Attributes, m.System, m.Sender, m.UUID, m.TopicSequence, time.Time{},
+		time.Duration(rest.Uncounted) * time.Millisecond,
 	}
 	if rest.First != 0 {
 		w.FirstAttempt = time.UnixMilli(rest.First)

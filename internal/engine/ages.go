@@ -2,6 +2,7 @@ package engine
 
 import (
 	"math"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
@@ -66,8 +67,9 @@ func (e *expiry) restartsRetention(id api.ShardID) bool {
 	return e.b.Subscriber(id) != nil && (e.b.RecordsAges(id) || e.sharedLevel() >= api.FeatureRecordedAges)
 }
 
-// checkRestarts is for a new low watermark of a subscription's lane. If all messages below it stay, it resets mark.Low to
-// the current watermark, so that it is not logged again and again. It returns up to where waiting messages expire.
+// checkRestarts is for a new low watermark of a subscription's lane. If all messages below it stay, it resets
+// mark.Low to the current watermark, so that it is not logged again and again. It returns up to where waiting messages
+// expire.
 func (e *expiry) checkRestarts(p *ageScan, l *broker.LaneInfo, mark *command.LaneWatermarks) (reach uint64) {
 	restarts := e.b.RestartsBelow(p.shard, l.Lane, mark.Low, p.failedBefore)
 	p.hasRestarts = p.hasRestarts || restarts.Any
@@ -88,6 +90,7 @@ func (e *expiry) checkRestarts(p *ageScan, l *broker.LaneInfo, mark *command.Lan
 type ageOrigin struct {
 	restarted int64 // 0: the age counts from the send time
 	stops     queue.Stops
+	blocked   bool // it is a copy that has waited behind its group, which must not use up its retries
 }
 
 // ageOrigins returns Result.ages for the deliveries of a subscription.
@@ -106,11 +109,9 @@ func (m *Machine) ageOrigins(id api.ShardID, deliveries []broker.Delivery) (orig
 			if l.Copies {
 				origin.stops = ofCopies
 			}
-			if l.BlockedCopies { // its wait behind its group must not use up its retries
-				origin.restarted = d.First
-			}
+			origin.blocked = l.BlockedCopies
 		}
-		if origin.restarted == 0 && len(origin.stops) == 0 {
+		if origin.restarted == 0 && len(origin.stops) == 0 && !origin.blocked {
 			continue
 		}
 		if origins == nil {
@@ -121,19 +122,23 @@ func (m *Machine) ageOrigins(id api.ShardID, deliveries []broker.Delivery) (orig
 	return origins
 }
 
-// setAge converts the times of a subscription's delivery, which was stored at the shard's time sent. The pusher and the
-// agents take their distances from Enqueued as ages, which decide how long they retry. So these times leave out what
-// does not count, such as a correction of the wall clock, a pause, or a copy's time in the history.
+// setAge completes the times of a subscription's delivery, which was stored at the shard's time sent. The pusher and
+// the agents take their distances from Enqueued as ages, which decide how long they retry. So these distances leave out
+// a correction of the wall clock, and a copy's time in the history.
 func (r *Result) setAge(i int, sent int64, replayed bool) {
 	var origin ageOrigin
 	if r.ages != nil {
 		origin = r.ages[i]
 	}
 	out := &r.Reply.Messages[i]
-	from := max(sent, origin.restarted)
-	withAge := func(t int64) int64 { return out.Enqueued.UnixMilli() + origin.stops.Age(from, t) }
-	out.NextVisible = at(withAge(out.NextVisible.UnixMilli()))
-	if replayed || r.ages != nil {
-		out.FirstDequeue = at(withAge(out.Receipt.First))
+	if origin.blocked {
+		sent = out.Receipt.First
+	}
+	lockEnd := out.NextVisible.UnixMilli()
+	counted := origin.stops.Age(max(sent, origin.restarted), lockEnd)
+	out.Uncounted = time.Duration(lockEnd-sent-counted) * time.Millisecond
+	out.NextVisible = out.Enqueued.Add(out.NextVisible.Sub(at(sent)))
+	if replayed {
+		out.FirstDequeue = out.Enqueued.Add(out.FirstDequeue.Sub(at(r.displayClock.At(sent))))
 	}
 }

@@ -196,8 +196,9 @@ func TestDeliveryHasTheAgeThatTheShardCounts(t *testing.T) {
 		t.Helper()
 		m := r.receiveFrom(pushed, 1)[0]
 		require.Equal(t, start, m.Enqueued.UnixMilli())
-		require.Equal(t, want, m.FirstDequeue.Sub(m.Enqueued))
-		require.Equal(t, want+30*time.Second, m.NextVisible.Sub(m.Enqueued))
+		require.Equal(t, r.now, m.FirstDequeue.UnixMilli())
+		require.Equal(t, r.now+30_000, m.NextVisible.UnixMilli(), "an agent may rely on the end of the lock")
+		require.Equal(t, want, m.FirstDequeue.Sub(m.Enqueued)-m.Uncounted)
 		failure := api.Caller("").WithPushResult(api.PushResult{Answer: "status 500"})
 		r.do(api.Request{Shard: pushed.Shard(), Call: &api.Delete{Handles: []api.Handle{m.Handle}}, By: failure})
 	}

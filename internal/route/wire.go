@@ -244,6 +244,11 @@ func taggedReplyFields(t *api.Tags, p *api.Reply) {
 	for i := 0; ordered && i < len(p.Messages); i++ {
 		codec.Uint(t.Form, &p.Messages[i].Order)
 	}
+	uncounted := slices.ContainsFunc(p.Messages, func(m api.Message) bool { return m.Uncounted != 0 })
+	t.Flag(11, api.FeatureRecordedAges, &uncounted)
+	for i := 0; uncounted && i < len(p.Messages); i++ {
+		t.Form.Duration(&p.Messages[i].Uncounted)
+	}
 }
 
 func flag(f *codec.Form, v *bool) bool {

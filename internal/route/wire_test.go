@@ -372,3 +372,8 @@ func withoutReasons(reply *api.Reply) []byte {
 	(&answer{version: versionTagged, call: send, reply: *reply}).fields(&f)
 	return f.Out
 }
+
+func TestBytesOfUncountedTime(t *testing.T) {
+	reply := &api.Reply{Messages: []api.Message{{ID: 3, Uncounted: 4 * time.Second}}}
+	golden.Bytes(t, "reply with uncounted time", versionTagged, encodeAnswer(new(api.Receive), reply, nil))
+}

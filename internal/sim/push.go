@@ -409,8 +409,8 @@ func toSchedulerReply(ans answer, lock time.Duration) (*api.Reply, error) {
 	reply.Messages = append([]api.Message(nil), reply.Messages...)
 	for i := range reply.Messages {
 		m := &reply.Messages[i]
-		age := m.NextVisible.Add(-toClusterTime(lock)).Sub(m.Enqueued)
-		m.NextVisible = m.Enqueued.Add(toSchedulerTime(age) + lock)
+		age := m.NextVisible.Add(-toClusterTime(lock)).Sub(m.Enqueued) - m.Uncounted
+		m.NextVisible = m.Enqueued.Add(m.Uncounted + toSchedulerTime(age) + lock)
 	}
 	return &reply, nil
 }

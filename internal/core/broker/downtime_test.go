@@ -14,7 +14,7 @@ const (
 )
 
 func TestSinceExcludesDowntime(t *testing.T) {
-	away := Downtimes{{10 * day, 12 * day}, {13 * day, 20 * day}}
+	away := Downtimes{{From: 10 * day, Until: 12 * day}, {From: 13 * day, Until: 20 * day}}
 	for _, c := range []struct {
 		name                      string
 		now, long, since, changes int64
@@ -62,7 +62,7 @@ func TestGapInTheLogIsDowntime(t *testing.T) {
 	}
 	touch(now + day)
 	touch(now + day + minute)
-	want := Downtimes{{now, now + day}, {now + day, now + day + minute}}
+	want := Downtimes{{From: now, Until: now + day}, {From: now + day, Until: now + day + minute}}
 	b, err := Decode(r.b.set, r.b.Encode())
 	if err != nil || len(b.downtimes) != 2 || b.downtimes[0] != want[0] || b.downtimes[1] != want[1] || b.Digest() != r.b.Digest() {
 		t.Fatalf("%v, %v from the snapshot", b.downtimes, err)
@@ -82,7 +82,7 @@ func TestManyDowntimesKeepTheirLength(t *testing.T) {
 	var some, all Downtimes
 	now := start
 	for i := range int64(10 * maxDowntimes) {
-		x := Downtime{now + minute, now + minute + (1+i%7)*minute}
+		x := Downtime{From: now + minute, Until: now + minute + (1+i%7)*minute}
 		some, all, now = some.with(x.From, x.Until), append(all, x), x.Until
 	}
 	if len(some) != maxDowntimes {

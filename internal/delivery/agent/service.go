@@ -104,7 +104,7 @@ func message(m *client.PublishedMessage) (api.Message, error) {
 	return api.Message{
 		ID: api.MsgID(id), Handle: api.Handle(handle), Body: m.Body, Enqueued: m.Published, NextVisible: m.NextVisible, DequeueCount: m.DequeueCount,
 		Publication: &api.Publication{Tags: m.Tags, RoutingKey: m.RoutingKey}, Attributes: attributes,
-		FirstDequeue: m.FirstAttempt, Salt: api.SaltIn(m.UUID),
+		FirstDequeue: m.FirstAttempt, Uncounted: m.Uncounted, Salt: api.SaltIn(m.UUID),
 	}, nil
 }
 

@@ -256,6 +256,9 @@ func (c *call) appendPublished(m *api.Message) {
 	c.number("publishTimeMs", max(0, m.Enqueued.UnixMilli()))
 	c.number("firstDequeueTimeMs", max(0, m.FirstDequeue.UnixMilli()))
 	c.number("nextVisibleTimeMs", max(0, m.NextVisible.UnixMilli()))
+	if m.Uncounted > 0 {
+		c.number("uncountedMs", m.Uncounted.Milliseconds())
+	}
 	c.number("dequeueCount", int64(m.DequeueCount))
 	if p := m.Publication; p != nil {
 		c.texts("msgTag", p.Tags)

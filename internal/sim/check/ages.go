@@ -77,21 +77,6 @@ func (q *queue) mayBePausedUntil(t time.Duration) time.Duration {
 	return t
 }
 
-// mayHaveShiftedAges reports whether two deliveries of a message may show different clocks. A subscription shows the
-// age that it counts, which a pause stops, and which the failure of a neighbouring message may restart.
-func (c *checker) mayHaveShiftedAges(d, next *delivery) bool {
-	q := c.queue(d.op.Queue)
-	if !q.pushes() {
-		return false
-	}
-	restarts := func(op *Op) bool {
-		concurrent := op.Queue == q.name && op.Return >= d.op.Call && op.Call <= next.op.Return
-		return concurrent && (op.GivesUp || op.Kind == ChangeMessage)
-	}
-	return q.mayBePausedUntil(next.op.Return) >= d.op.Call || c.mayHaveOutlived(q, next.op.Return) ||
-		slices.ContainsFunc(c.h.Ops, restarts)
-}
-
 // mayHaveOutlived reports whether the retention of any message of the queue may have ended by the time t.
 func (c *checker) mayHaveOutlived(q *queue, t time.Duration) bool {
 	shortest, _ := q.retention()

@@ -44,8 +44,7 @@ func (c *checker) checkExclusive(d, next *delivery) {
 		return
 	}
 	known := len(d.lockChanges) == 0 && next.op.Lock > 0 && next.Until != 0
-	if known && next.Until-next.op.Lock.Milliseconds() < d.Until &&
-		!c.exempt(c.mayHaveShiftedAges(d, next), "the deliveries of a subscription may show different clocks") {
+	if known && next.Until-next.op.Lock.Milliseconds() < d.Until {
 		c.violation("I5", "%s: message %d was delivered again at cluster time %d (receive %d), before the lock of receive %d ended at %d",
 			d.op.Queue, d.ID, next.Until-next.op.Lock.Milliseconds(), next.op.ID, d.op.ID, d.Until)
 	}

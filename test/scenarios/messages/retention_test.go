@@ -78,3 +78,26 @@ func TestOutageThatOutlastsTheRetentionLeavesFailedMessages(t *testing.T) {
 		require.Len(t, requests, messages)
 	})
 }
+
+func TestAgentGetsTrueTimesAndTheLengthOfThePause(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		c := startSNSTopic(t, shortRetention())
+		settings := toAgent("http://shop.example/", "shop")
+		settings.Paused = new(true)
+		id, err := c.Node(1).Router.Subscribe(c.Context(), "1", "news", "s", settings)
+		require.NoError(t, err)
+		for range c.Nodes() {
+			c.publish("a", api.MessageAttributes{})
+		}
+		<-time.After(70 * time.Second) // of virtual time
+		resume := api.SubscriptionSettings{Paused: new(false)}
+		require.NoError(t, c.Node(1).Calls().SetSubscriptionAttributes(c.Context(), "1", "news", "s", resume))
+		for _, n := range c.Nodes() {
+			require.NoError(t, n.Meta.Sync(c.Context()))
+			got, err := c.CMQ(n.ID).Agent("shop").Receive(c.Context(), id.String(), client.ReceiveOptions{Max: 1})
+			require.NoError(t, err)
+			require.WithinDuration(t, time.Now().Add(30*time.Second), got[0].NextVisible, time.Second)
+			require.InDelta(t, 70, got[0].Uncounted.Seconds(), 1)
+		}
+	})
+}

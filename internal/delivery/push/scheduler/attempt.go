@@ -148,10 +148,11 @@ func (t *Attempt) decide(now time.Time, o Outcome) Verdict {
 	return Verdict{Disposition: Dropped, Write: t.remove()}
 }
 
-// dayStart returns the age of the message at which its day of retries begins. The time before the first attempt, such as
-// a pause, does not count as far as the topic retains the message for more than a day.
+// dayStart returns the age of the message at which its day of retries begins. The time before the first attempt, as in
+// a backlog, does not count as far as the topic retains the message for more than a day.
 func (t *Attempt) dayStart() time.Duration {
-	return max(min(t.Message.FirstDequeue.Sub(t.Message.Enqueued), t.scheduler.retention-retry.Day), 0)
+	waited := t.Message.FirstDequeue.Sub(t.Message.Enqueued.Add(t.Message.Uncounted))
+	return max(min(waited, t.scheduler.retention-retry.Day), 0)
 }
 
 // isOverdue reports whether the shard certainly dead-letters the message for its age, after an attempt that took this long.
@@ -179,7 +180,7 @@ func (t *Attempt) number() int {
 
 // age returns the message's age when it was received. It uses only the set's timestamps, because this node's clock may be wrong.
 func (t *Attempt) age() time.Duration {
-	return t.Message.NextVisible.Add(-LockTime).Sub(t.Message.Enqueued)
+	return t.Message.NextVisible.Add(-LockTime).Sub(t.Message.Enqueued) - t.Message.Uncounted
 }
 
 // OnWriteReply takes the reply to the verdict's request. If the request failed and the lock still holds, it returns a pause after which

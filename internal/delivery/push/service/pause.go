@@ -7,8 +7,9 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 )
 
-// Not every shard stores whether its subscription is paused. The leader of the topic's set reads that from its own copy of the metadata,
-// after it has read messages and before it delivers them. A pause must therefore reach that copy before the client gets the response.
+// Not every shard stores whether its subscription is paused. The leader of the topic's set reads that from its own copy
+// of the metadata, after it has read messages and before it delivers them. A pause must therefore reach that copy
+// before the client gets the response.
 
 // syncTimeout limits how long a change of a subscription waits for this node's copy of the metadata.
 const syncTimeout = 2 * time.Second
