@@ -12,11 +12,29 @@ import (
 func (m *maker) level10() {
 	f := m.singleServer("")
 	m.playParts(f, func() {
-		f.pausedBacklogs() // their shards record the pauses
-		f.failedMessages() // and this one the failures
+		f.recordedPauses()
+		f.failedMessages() // its shard records the times of the failures
 		f.waitingRetries()
 	})
 	m.killSingleServer(f)
+}
+
+// recordedPauses leaves a queue with a pause that has ended and one that lasts, and a paused subscription.
+func (f *features) recordedPauses() {
+	queue := f.createQueue("halted", client.Settings{})
+	q := f.c.Queue(queue)
+	f.sendWith(queue, "waits", client.SendOptions{})
+	f.ok(q.Pause(f.ctx))
+	f.ok(q.Resume(f.ctx))
+	f.ok(q.Pause(f.ctx))
+	f.add(queueQuery("GetQueueAttributes", queue), `"paused":true`, `"activeMsgNum":1`)
+	f.useReceive(queue, nil, empty)
+	f.use(queueQuery("SetQueueAttributes", queue, "paused", "0").ignoring("lastModifyTime"), succeeds)
+	f.useReceive(queue, nil, "waits")
+
+	topic, _ := f.agentTopic("suspended", client.PushSettings{Paused: new(true)})
+	f.publish(topic, "waits", client.PublishOptions{})
+	f.add(subscriptionQuery("GetSubscriptionAttributes", topic), `"paused":true`, `"msgCount":1`)
 }
 
 // waitingRetries leaves a queue in which a group's waiting retries do not count for its fair share.
