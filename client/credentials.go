@@ -91,10 +91,11 @@ type renewal struct {
 
 // signer returns a signer with credentials that have not expired. It blocks only if there are none. An error is a *CredentialsError.
 func (k *keyring) signer(ctx context.Context) (*signer, error) {
-	if s := k.current.Load(); s != nil && !k.expired(&s.Credentials) {
-		return s, nil
+	seen := k.current.Load()
+	if seen != nil && !k.expired(&seen.Credentials) {
+		return seen, nil
 	}
-	r := k.renew()
+	r := k.renew(seen)
 	select {
 	case <-r.done:
 		return r.signer, r.err
@@ -108,14 +109,19 @@ func (k *keyring) expired(c *Credentials) bool {
 }
 
 // renew returns the running renewal, and starts one if there is none. It runs in the background, so that a caller who gives up does
-// not cancel it for the others.
-func (k *keyring) renew() *renewal {
+// not cancel it for the others. seen is the signer to replace. If a renewal has just replaced it, none starts.
+func (k *keyring) renew(seen *signer) *renewal {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.running != nil {
 		return k.running
 	}
 	r := &renewal{done: make(chan struct{})}
+	if s := k.current.Load(); s != nil && s != seen {
+		r.signer = s
+		close(r.done)
+		return r
+	}
 	started := k.c.background.run(context.Background(), func(ctx context.Context) {
 		r.signer, r.err = k.fetchSigner(ctx)
 		k.finish(r)
@@ -169,7 +175,7 @@ func (k *keyring) finish(r *renewal) {
 		pause = min(pause, renewalRetryPause)
 		k.c.log.Warn("the credentials could not be renewed; retrying", "expires", s.Expires, "error", errors.Unwrap(r.err))
 	}
-	k.timer = time.AfterFunc(max(pause, minRenewalPause), func() { k.renew() })
+	k.timer = time.AfterFunc(max(pause, minRenewalPause), func() { k.renew(s) })
 }
 
 func (k *keyring) stopTimer() {
