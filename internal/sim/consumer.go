@@ -71,6 +71,7 @@ func (a *actor) recordDeliveries(op *check.Op, ans answer) {
 		op.Messages = append(op.Messages, check.Delivery{
 			ID: m.ID, Handle: m.Handle, Body: string(m.Body), Count: m.DequeueCount,
 			Enqueued: m.Enqueued.UnixMilli(), Until: m.NextVisible.UnixMilli(), From: a.w.sourceQueueName(m), Order: m.Order,
+			Uncounted: m.Uncounted,
 		})
 		a.q.lastDelivery = m.Receipt
 		a.q.remember(m.Handle)

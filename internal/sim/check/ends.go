@@ -121,6 +121,9 @@ func (d *delivery) age() time.Duration {
 	return time.Duration(d.Until-d.Enqueued)*time.Millisecond - d.op.Lock
 }
 
+// countedAge is age without the time that does not count towards a subscription's retries.
+func (d *delivery) countedAge() time.Duration { return d.age() - d.Uncounted }
+
 // mayHaveEnded reports whether a clear or the retention may have removed the message from this queue before the drain ended. Without
 // a drain that is unknown, and it returns true.
 func (c *checker) mayHaveEnded(s residence) bool {

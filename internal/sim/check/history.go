@@ -144,6 +144,8 @@ type Delivery struct {
 	From     string     `json:"from,omitempty"`  // of a dead letter: its source queue
 	Order    uint64     `json:"order,omitempty"` // see api.Message; 0 means unknown
 
+	Uncounted time.Duration `json:"uncounted,omitempty"` // see api.Message
+
 	State api.State `json:"state,omitempty"` // of a Peek at messages in all states
 }
 

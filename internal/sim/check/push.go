@@ -158,7 +158,7 @@ func (c *checker) checkRecordedOutcome(p *push, op *Op) {
 // disagree, but by less than any pause.
 func (s *Schedule) expired(r *pushReceive, op *Op) bool {
 	d := delivery{Delivery: r.d, op: r.op}
-	return s.MaxAge > 0 && d.age()+op.Call-r.op.Return+s.after(r.d.Count).Min > s.MaxAge
+	return s.MaxAge > 0 && d.countedAge()+op.Call-r.op.Return+s.after(r.d.Count).Min > s.MaxAge
 }
 
 // givesUp reports whether op ends the retries in the way that the subscription asks for: it dead-letters the message if there is a
@@ -173,7 +173,7 @@ func (s *Schedule) givesUp(op *Op) bool {
 // nearRetention reports whether the next attempt may end after GiveUpAge, if it takes as long as this attempt.
 func (s *Schedule) nearRetention(r *pushReceive, op *Op) bool {
 	d := delivery{Delivery: r.d, op: r.op}
-	return s.GiveUpAge > 0 && d.age()+2*(op.Call-r.op.Call)+s.after(r.d.Count).Max+s.Slack > s.GiveUpAge
+	return s.GiveUpAge > 0 && d.countedAge()+2*(op.Call-r.op.Call)+s.after(r.d.Count).Max+s.Slack > s.GiveUpAge
 }
 
 // checkBackoff checks the pause that a lock change arranged after an attempt (D3).
@@ -188,7 +188,7 @@ func (c *checker) checkBackoff(p *push, op *Op, r *pushReceive, last bool) {
 		}
 		return
 	}
-	if d := (delivery{Delivery: r.d, op: r.op}); s.GiveUpAge > 0 && d.age()+op.Lock > s.GiveUpAge+s.Slack {
+	if d := (delivery{Delivery: r.d, op: r.op}); s.GiveUpAge > 0 && d.countedAge()+op.Lock > s.GiveUpAge+s.Slack {
 		c.violation("D3", "%s: lock change %d arranged a try of message %d after the age of %v", p.queue, op.ID, r.d.ID, s.GiveUpAge)
 	}
 	pause := s.after(r.d.Count)
