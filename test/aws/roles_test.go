@@ -33,7 +33,7 @@ const ordersRole = "arn:aws:iam::000000000001:role/orders"
 // startWithRole starts a cluster with one issuer, named test, whose subjects that match the pattern may assume ordersRole.
 func startWithRole(t *testing.T, binary string, nodes int, issuer, subjects string, settings ...string) *cluster.Cluster {
 	settings = append(settings, "auth.issuers: [{name: test, "+issuer+"}]")
-	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: nodes, Secret: true, Config: strings.Join(settings, "\n")})
+	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: nodes, Config: strings.Join(settings, "\n")})
 	require.NoError(t, cluster.AwaitNewestLevel("http://"+c.Nodes[0].Admin, waitTimeout))
 	c.Run("user", "create", "orders")
 	c.Run("user", "grant", "orders", "manager", "--queue", "*")

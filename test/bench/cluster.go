@@ -84,6 +84,9 @@ func (o *options) clusterWith(bin string, n int, prepare func(*cluster) error, f
 
 // start starts the first n nodes, and waits until they are ready.
 func (c *cluster) start(n int, prepare func(*cluster) error, flags []string) (err error) {
+	if err := os.WriteFile(c.secretFile(), []byte(clusterSecret), 0o600); err != nil {
+		return err
+	}
 	var peers, endpoints []string
 	for i := range n {
 		p, err := c.addNode(i + 1)
@@ -114,6 +117,11 @@ func (c *cluster) start(n int, prepare func(*cluster) error, flags []string) (er
 	return err
 }
 
+// clusterSecret is fixed, so that a cluster can start on the data of another one.
+const clusterSecret = "b3e07c51d94a268f0e7b5c13a9d4f6820c5e97b1d3a8f4620b7c9e15d3a6f408"
+
+func (c *cluster) secretFile() string { return filepath.Join(c.dir, "cluster.secret") }
+
 // addNode adds a node that is not started yet, with its addresses and the flags that every node has.
 func (c *cluster) addNode(id int) (p *process, err error) {
 	p = &process{c: c, id: id, http: c.reserved[id]}
@@ -131,7 +139,7 @@ func (c *cluster) addNode(id int) (p *process, err error) {
 		}
 	}
 	p.args = []string{"server", "--node-id", strconv.Itoa(id), "--data-dir", p.dir(), "--http-addr", p.http, "--tcp-addr", "off",
-		"--peer-addr", p.peer, "--admin-addr", p.admin, "--log-level", "warn"}
+		"--peer-addr", p.peer, "--admin-addr", p.admin, "--log-level", "warn", "--cluster-secret-file", c.secretFile()}
 	if c.home != nil { // the admin API accepts unsigned commands only on the loopback interface
 		p.args = append(p.args, "--tcp-addr", c.home(id).Addr+":7671", "--admin-addr", "0.0.0.0:"+adminPort)
 	}

@@ -44,7 +44,7 @@ func (r *longRun) runCommand(args ...string) error {
 
 // administer runs a command on node 1, which failNodes spares.
 func (r *longRun) administer(args ...string) error {
-	return r.runCommand(append(args, "--admin", "http://"+r.c.nodes[0].admin)...)
+	return r.runCommand(append(args, "--admin", "http://"+r.c.nodes[0].admin, "--secret-file", r.c.secretFile())...)
 }
 
 // backUp takes a backup in each tenth, while a backlog grows.

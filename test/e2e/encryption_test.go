@@ -178,7 +178,7 @@ func writeKeys(t *testing.T, file string, lines ...string) {
 func TestEncryptionIsTurnedOnAndRotatedUnderLoad(t *testing.T) {
 	t.Parallel()
 	ctx, m, l := t.Context(), newMarkers(), cluster.NewLedger()
-	c := start(t, cluster.Options{Secret: true})
+	c := start(t, cluster.Options{})
 	c.CreateQueue(ctx, "load")
 	askForEncryption(t, c, "cards")
 	c.SendOnce("cards", m["body"])
@@ -243,7 +243,7 @@ func TestEncryptionIsTurnedOnAndRotatedUnderLoad(t *testing.T) {
 func TestOfflineCommandsNeedTheKey(t *testing.T) {
 	t.Parallel()
 	m := newMarkers()
-	c := start(t, cluster.Options{Secret: true, Encrypt: true})
+	c := start(t, cluster.Options{Encrypt: true})
 	c.CreateQueue(t.Context(), "cards")
 	c.SendOnce("cards", m["body"])
 	allApplied(t, c)
@@ -273,7 +273,7 @@ func TestOfflineCommandsNeedTheKey(t *testing.T) {
 func TestBackupIsRestoredIntoAnEncryptedDirectory(t *testing.T) {
 	t.Parallel()
 	m, backup := newMarkers(), filepath.Join(t.TempDir(), "backup")
-	c := start(t, cluster.Options{Nodes: 1, Secret: true})
+	c := start(t, cluster.Options{Nodes: 1})
 	c.CreateQueue(t.Context(), "cards")
 	c.SendOnce("cards", m["body"])
 	c.Run("backup", "create", backup)

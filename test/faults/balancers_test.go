@@ -128,7 +128,7 @@ func newBalancerScene(t *testing.T) *balancerScene {
 
 	config := fmt.Sprintf("tls: {cert_file: %[1]s/server.pem, key_file: %[1]s/server-key.pem, required: false}\n"+
 		"proxy: {trusted: [%[2]s], protocol: [http, tcp]}\n", s.certificates, address(Outside))
-	s.Cluster = cluster.Start(t, cluster.Options{Binary: cmq, Home: s.net.Home, Config: config, Secret: true})
+	s.Cluster = cluster.Start(t, cluster.Options{Binary: cmq, Home: s.net.Home, Config: config})
 	s.CreateQueue(t.Context(), "events")
 	s.CreateQueue(t.Context(), "idle")
 	id, err := s.Client(0, true).Queue("events").Send(t.Context(), "first")

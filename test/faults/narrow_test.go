@@ -23,7 +23,7 @@ func TestCopiesOverNarrowLinks(t *testing.T) {
 	}
 	const queue, size = "narrow", 60_000
 	net := NewNetwork(t, 3)
-	c := cluster.Start(t, cluster.Options{Binary: cmq, Home: net.Home, Secret: true})
+	c := cluster.Start(t, cluster.Options{Binary: cmq, Home: net.Home})
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	operate := func(what string, args ...string) {

@@ -27,7 +27,7 @@ func startOnEqualDisks(t *testing.T) (*Network, *cluster.Cluster) {
 	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(root)) })
 	dir := func(id int) string { return filepath.Join(root, fmt.Sprint(id)) }
 	net := NewNetwork(t, 3)
-	return net, cluster.Start(t, cluster.Options{Binary: cmq, Home: net.Home, Secret: true, Dir: dir})
+	return net, cluster.Start(t, cluster.Options{Binary: cmq, Home: net.Home, Dir: dir})
 }
 
 // TestOverloadOfNarrowLinks repeats one row of test/scenarios/overload with real processes and TCP. The leader

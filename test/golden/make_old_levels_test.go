@@ -163,7 +163,7 @@ func (m *maker) upgradedCluster(from string, withSecret bool) *features {
 	m.r.Program, m.r.Ended, m.r.Cluster, m.r.Nodes = "server", "killed", "e2e", 3
 	m.dir = Unpack(m.t, filepath.Join("testdata", from, "cluster-killed.tar.gz"))
 	c := cluster.Start(m.t, cluster.Options{
-		Binary: m.binary, Nodes: 3, Secret: withSecret,
+		Binary: m.binary, Nodes: 3, NoSecret: !withSecret,
 		Config: "storage: {segment_bytes: 1048576, cache_bytes: 1048576}\n", // allows no pushes to the old endpoints
 		Dir:    func(id int) string { return filepath.Join(m.dir, fmt.Sprint("node", id)) },
 		Zone:   func(id int) string { return fmt.Sprint("zone", id) },

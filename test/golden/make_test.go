@@ -214,6 +214,7 @@ func (m *maker) cluster() {
 func (m *maker) start(nodes int) *cluster.Cluster {
 	m.r.Program, m.r.Ended, m.r.Cluster, m.r.Nodes = "server", "killed", "e2e", nodes
 	c := cluster.Start(m.t, cluster.Options{Binary: m.binary, Nodes: nodes, Config: settings, Dir: func(id int) string { return filepath.Join(m.dir, fmt.Sprint("node", id)) }})
+	m.copySecret(c, m.dir)
 	var http, tcp, admin []string
 	for _, n := range c.Nodes {
 		http, tcp, admin = append(http, n.HTTP), append(tcp, n.TCP), append(admin, n.Admin)

@@ -27,7 +27,7 @@ const smallSegments = "storage: {segment_bytes: 1MiB}"
 
 // startRunbook starts a cluster whose machines are node1, node2 and so on, and opens a runbook for it.
 func startRunbook(t *testing.T, page string, nodes int) (*cluster.Runbook, *cluster.Cluster) {
-	c := cluster.Start(t, cluster.Options{Binary: build(t), Nodes: nodes, Name: "shop", Secret: true, Config: smallSegments})
+	c := cluster.Start(t, cluster.Options{Binary: build(t), Nodes: nodes, Name: "shop", Config: smallSegments})
 	require.NoError(t, cluster.AwaitNewestLevel("http://"+c.Nodes[0].Admin, waitLimit))
 	// The cluster adds sets until it has one for each node, besides set 0. Some outputs have a line for each set.
 	require.NoError(t, cluster.Reach(nodes+1, func() int {

@@ -53,7 +53,7 @@ func TestFiveNodesAreRestoredFromSnapshots(t *testing.T) {
 	binary, err := cluster.Build(t.TempDir())
 	require.NoError(t, err)
 	c := cluster.Start(t, cluster.Options{
-		Binary: binary, Nodes: 5, Name: "shop", Secret: true, Config: "storage: {segment_bytes: 1MiB}",
+		Binary: binary, Nodes: 5, Name: "shop", Config: "storage: {segment_bytes: 1MiB}",
 	})
 	require.NoError(t, cluster.AwaitNewestLevel("http://"+c.Nodes[0].Admin, time.Minute))
 	sdk := c.SDK(false)

@@ -18,7 +18,7 @@ var update = flag.Bool("update", false, "write the outputs of the commands into 
 // followRunbook upgrades one node from the release, rolls it back, then upgrades all nodes and finalizes.
 func followRunbook(t *testing.T) {
 	released, this := binaries(t)
-	c := cluster.Start(t, cluster.Options{Binary: released, Name: "shop", Secret: true, Config: settings})
+	c := cluster.Start(t, cluster.Options{Binary: released, Name: "shop", Config: settings})
 	c.CreateQueue(t.Context(), "orders")
 	c.SendOnce("orders", "order 1")
 	r := cluster.OpenRunbook(t, "upgrade.md", *update)

@@ -26,7 +26,7 @@ func introduceSecret(t *testing.T) {
 	released, this := binaries(t)
 	secret := newSecret(t, this)
 
-	c := cluster.Start(t, cluster.Options{Binary: released, Config: settings})
+	c := cluster.Start(t, cluster.Options{Binary: released, NoSecret: true, Config: settings})
 	l, s := startLoad(t, c), startSteady(t, c)
 	restart := func(binary string, edit func(string) string) {
 		for _, n := range c.Nodes {

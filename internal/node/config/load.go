@@ -106,7 +106,9 @@ type Sources struct {
 }
 
 // Load reads and validates the configuration of a server. The error is of type Problems.
-func Load(src Sources) (Config, error) {
+func Load(src Sources) (Config, error) { return load(src, (*Config).Validate) }
+
+func load(src Sources, validate func(*Config) Problems) (Config, error) {
 	l := loader{keys: Keys(), aliases: map[string]string{"CMQ_SECRET_ID": "auth.secret_id", "CMQ_SECRET_KEY": "auth.secret_key", "CMQ_SECRET_KEY_FILE": "auth.secret_key_file"}}
 	cfg := Default()
 	l.load(src, reflect.ValueOf(&cfg).Elem())
@@ -114,7 +116,7 @@ func Load(src Sources) (Config, error) {
 	if cfg.TLS.ClientCAFile != "" && !cfg.TLS.Required && src.Warn != nil {
 		src.Warn("tls.client_ca_file is set, but tls.required is not, so a client without a certificate can connect without TLS; set tls.required: true")
 	}
-	return cfg, l.allProblems(cfg.Validate())
+	return cfg, l.allProblems(validate(&cfg))
 }
 
 // Override changes the settings of cfg for which environ has a variable, and returns the name of that variable for each key. It does

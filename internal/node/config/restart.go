@@ -17,7 +17,7 @@ import (
 
 // NextStart loads the configuration as a new process would.
 func (src Sources) NextStart() (restart.Inputs, error) {
-	c, err := Load(src)
+	c, err := LoadForStart(src)
 	next := c.StartInputs()
 	next.Copies = src.credentials(&c)
 	var problems Problems

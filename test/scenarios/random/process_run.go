@@ -123,7 +123,7 @@ auth.issuers: [{name: %s, url: %q, keys_file: %q, name_claim: email}]`
 
 func (p *processes) startSite(number, size int) *cluster.Cluster {
 	c := cluster.Start(p.t, cluster.Options{
-		Binary: p.programs.Old, Nodes: size, Secret: true, Site: number, SiteRelay: p.link.relay,
+		Binary: p.programs.Old, Nodes: size, Site: number, SiteRelay: p.link.relay,
 		Config: fmt.Sprintf(processConfig, p.issuer.Name, p.issuer.URL, p.issuer.KeysFile),
 	})
 	s := &site{platform: p, number: len(p.sites) + 1}

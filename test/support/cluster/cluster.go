@@ -48,9 +48,10 @@ type Options struct {
 	Config string              // additional YAML lines for every node's configuration
 	Home   func(id int) Home   // network namespace of a node; nil: ports on this process's loopback address
 	Zone   func(id int) string // failure zone of a node; nil: none is configured
-	Site   int                 // site number; if not 0, the nodes get a link port and a cluster secret
+	Site   int                 // site number; if not 0, the nodes get a link port
 	Name   string              // cluster.name; empty: e2e
-	Secret bool                // the cluster has a secret, even if it is not a site
+	// NoSecret omits the cluster secret. Only a single node, or a release before 0.10, can run without one.
+	NoSecret bool
 	// Encrypt gives each node a storage key of its own.
 	Encrypt bool
 	// SiteRelay returns the address at which the other site reaches a node's link port; nil: it connects directly.
@@ -107,10 +108,10 @@ func Start(t testing.TB, o Options) *Cluster {
 	if o.Site != 0 {
 		c.site = fmt.Sprint("-site", o.Site)
 	}
-	if o.Site != 0 || o.Secret {
+	if !o.NoSecret && !strings.Contains(o.Config, "cluster.secret_file") {
 		c.secret = filepath.Join(c.dir, "secret")
-		said, err := exec.Command(o.Binary, "cluster", "secret", c.secret).CombinedOutput()
-		require.NoError(t, err, "%s", said)
+		line := sha256.Sum256(fmt.Append(nil, "site ", o.Site)) // fixed, so that a cluster can start on another's data
+		require.NoError(t, os.WriteFile(c.secret, fmt.Appendf(nil, "%x\n", line), 0o600))
 	}
 	for i := range o.Nodes {
 		c.seeds = append(c.seeds, seed(i+1, addrs[i*ports+2]))

@@ -40,7 +40,11 @@ func Server(a *app.App, start NodeStarter) *cobra.Command {
 		var notes []string
 		from := config.Sources{File: *file, Environ: a.Environ, Flags: f, Warn: func(text string) { notes = append(notes, text) }}
 		r := &nodeRunner{app: a, start: start, hangups: notifyHangups()}
-		c, err := config.Load(from)
+		load := config.LoadForStart
+		if *show {
+			load = config.Load
+		}
+		c, err := load(from)
 		if err != nil {
 			return err
 		}

@@ -13,19 +13,18 @@ members=$(for i in $ids; do echo "$i=127.0.0.1:773$i"; done | paste -sd,)
 flags=(${CMQ_FLAGS:-})
 [ "$system" != cmq-direct ] || flags+=(--storage-direct-writes all)
 
-# secure requires TLS from clients and between nodes, and encrypts the files.
+# secure requires TLS from clients, and encrypts the files.
 secure() {
   umask 077
   "$program" cert ca --dir "$D" >/dev/null
   "$program" cert server 127.0.0.1 --dir "$D" >/dev/null
-  "$program" cluster secret >"$D/cluster.secret"
   "$program" cluster secret >"$D/storage.key"
   flags+=(--tls-cert-file "$D/server.pem" --tls-key-file "$D/server-key.pem" --tls-required
-    --cluster-secret-file "$D/cluster.secret" --peer-tls require --storage-key-file "$D/storage.key")
+    --storage-key-file "$D/storage.key")
 }
 
 node() {
-  "$program" server --node-id "$1" --data-dir "$D/n$1" --cluster-nodes "$members" \
+  "$program" server --node-id "$1" --data-dir "$D/n$1" --cluster-nodes "$members" --cluster-secret-file "$D/cluster.secret" \
     --http-addr 127.0.0.1:771$1 --tcp-addr 127.0.0.1:772$1 --peer-addr 127.0.0.1:773$1 --admin-addr 127.0.0.1:774$1 \
     --auth-secret-id AKIDbench --auth-secret-key bench-secret-key --limits-queues-per-owner 10000 \
     "${flags[@]}" >>"$D/n$1.out" 2>&1 </dev/null &
@@ -41,6 +40,7 @@ ready() {
 case $1 in
 start)
   mkdir -p "$D/pids"
+  [ -f "$D/cluster.secret" ] || "$program" cluster secret "$D/cluster.secret" >/dev/null
   [ "$system" != cmq-secure ] || secure
   for i in $ids; do node "$i"; done
   for i in $ids; do await "$D/pids/n$i.pid" "$D/n$i.out" ready "$i"; done
