@@ -31,9 +31,9 @@ type linkScene struct {
 	sent    atomic.Int64
 }
 
-func newLinkScene(t *testing.T, nodes int, secret bool) *linkScene {
+func newLinkScene(t *testing.T, nodes int) *linkScene {
 	s := &linkScene{t: t, net: NewNetwork(t, nodes)}
-	s.Cluster = cluster.Start(t, cluster.Options{Binary: cmq, Nodes: nodes, Home: s.net.Home, Secret: secret})
+	s.Cluster = cluster.Start(t, cluster.Options{Binary: cmq, Nodes: nodes, Home: s.net.Home})
 	for q := range nodes {
 		s.CreateQueue(t.Context(), fmt.Sprint("q", q))
 		s.ledgers = append(s.ledgers, cluster.NewLedger())
@@ -144,7 +144,7 @@ func TestHalfBrokenLinkToTheMetadata(t *testing.T) {
 	if !InNetwork(t, cmq) {
 		return
 	}
-	s := newLinkScene(t, 3, true)
+	s := newLinkScene(t, 3)
 	leader := s.Leader(0)
 	behind := s.Nodes[2-leader.ID/3] // not the first node, at which the commands run
 	key := cluster.Ask[struct{ SecretID, SecretKey string }](s.Cluster, "key", "create")[0]
@@ -212,7 +212,7 @@ func TestHalfBrokenLinksLoseLargePackets(t *testing.T) {
 	if !InNetwork(t, cmq) {
 		return
 	}
-	s := newLinkScene(t, 3, true)
+	s := newLinkScene(t, 3)
 	const large = "meta length > 1400"
 	s.measure("node 1 loses large packets", 1, func() {
 		s.drop(large, func(a, _ int) bool { return a == 1 })
@@ -235,7 +235,7 @@ func TestHalfBrokenClusterKeepsHealthyNodesReady(t *testing.T) {
 	if !InNetwork(t, cmq) {
 		return
 	}
-	s := newLinkScene(t, 3, false)
+	s := newLinkScene(t, 3)
 	s.measure("node 1 is cut off", 1, func() {
 		s.drop("", func(a, _ int) bool { return a == 1 })
 		s.lasts()
@@ -254,7 +254,7 @@ func TestHalfBrokenRingAndBridge(t *testing.T) {
 	if !InNetwork(t, cmq) {
 		return
 	}
-	s := newLinkScene(t, 5, false)
+	s := newLinkScene(t, 5)
 	for _, shape := range []struct {
 		name  string
 		links []int // the working links, as pairs of digits
