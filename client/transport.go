@@ -68,7 +68,7 @@ func (t httpTransport) roundTrip(ctx context.Context, to httpAddress, form, dst 
 	req.Header.Set("Content-Type", formType)
 	resp, err := t.c.Do(req)
 	if err != nil {
-		return dst, t.failed(to, conn, err, isDialError(err) || looking && !found)
+		return dst, t.failed(to, conn, err, isDialError(err) || closedWhileIdle(err) || (looking && !found))
 	}
 	defer resp.Body.Close()
 	buf := bytes.NewBuffer(dst)
@@ -79,6 +79,13 @@ func (t httpTransport) roundTrip(ctx context.Context, to httpAddress, form, dst 
 		return dst, statusError(resp.StatusCode, buf.Bytes()[len(dst):])
 	}
 	return buf.Bytes(), nil
+}
+
+// closedWhileIdle reports whether the server closed the connection before net/http began to write the request to it.
+// net/http does not export that error, and does not repeat a POST after it.
+func closedWhileIdle(err error) bool {
+	cause := errors.Unwrap(err)
+	return cause != nil && cause.Error() == "http: server closed idle connection"
 }
 
 // failed returns the error for a request that got no response. conn is its connection, if it had one.
@@ -97,9 +104,9 @@ func (t httpTransport) failed(to httpAddress, conn net.Conn, err error, unsent b
 	return notSent{err}
 }
 
-// statusError returns the error for a response with a status other than 200. Two such responses have the service's usual JSON form:
-// 503 means that this server has executed nothing and another server may serve the request, and ErrNotPrivate means that TLS is
-// required.
+// statusError returns the error for a response with a status other than 200. Some have the service's usual JSON form:
+// 503 and 408 mean that this server has executed nothing and another server may serve the request, and ErrNotPrivate
+// means that TLS is required.
 func statusError(status int, answer []byte) error {
 	var refusal struct {
 		Code      int
@@ -109,7 +116,7 @@ func statusError(status int, answer []byte) error {
 	if json.Unmarshal(answer, &refusal) == nil && refusal.Code != 0 {
 		e := newError("", refusal.Code, refusal.Message, refusal.RequestID).withCause(causeIn(answer))
 		switch {
-		case status == http.StatusServiceUnavailable:
+		case status == http.StatusServiceUnavailable, status == http.StatusRequestTimeout:
 			return notSent{e}
 		case errors.Is(e, ErrNotPrivate):
 			return e

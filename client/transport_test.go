@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,5 +52,28 @@ func TestDeadHTTP2ConnectionIsReplaced(t *testing.T) {
 		for _, err = call(); err != nil; _, err = call() {
 			require.LessOrEqual(t, time.Since(began), 3*DefaultTimeout, "%v", err)
 		}
+	})
+}
+
+// A stopping node writes a 408 before it closes an idle connection. That of a gateway proves nothing.
+func TestOnlyANodesStatus408MeansNotExecuted(t *testing.T) {
+	notice := []byte(`{"code":4420,"message":"(10250)this server is stopping"}`)
+	require.False(t, wasSent(statusError(http.StatusRequestTimeout, notice)))
+	require.True(t, wasSent(statusError(http.StatusRequestTimeout, []byte("<html>Request Timeout</html>"))))
+}
+
+func TestRequestIsNotSentIfItsConnectionClosesFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ours, theirs := net.Pipe()
+		transport := new(Client).newHTTPTransport()
+		dial := func(context.Context, string, string) (net.Conn, error) { return ours, nil }
+		transport.c.Transport.(*http.Transport).DialContext = dial
+		ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) {
+			theirs.Close()
+			synctest.Wait() // until net/http has noticed it
+		}})
+		_, err := transport.roundTrip(ctx, httpAddress{URL: "http://127.0.0.1:1"}, []byte("a=b"), nil)
+		require.Error(t, err)
+		require.False(t, wasSent(err), "%v", err)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend/http1"
 )
 
@@ -18,6 +19,8 @@ const (
 
 // NewHTTPServer creates an HTTP server that passes its requests to s. The caller provides the listeners and stops the server.
 func (s *Server) NewHTTPServer() *http1.Server {
+	stopping := api.ErrTryAnotherNode.Variant(api.ErrTryAnotherNode.Reason,
+		api.Phrasef("this server is stopping, please try another one"))
 	httpServer := http1.NewServer(http1.Config{
 		Handler:         s,
 		Fallback:        http.HandlerFunc(s.serveFallback),
@@ -30,6 +33,8 @@ func (s *Server) NewHTTPServer() *http1.Server {
 		HeadTimeout:     headerTimeout,
 		IdleTimeout:     idleTimeout,
 		ShutdownTimeout: shutdownTimeout,
+		Notice408:       lastResponse(http.StatusRequestTimeout, stopping),
+		Notice503:       lastResponse(http.StatusServiceUnavailable, stopping),
 		Enter:           s.port.Enter,
 		Leave:           s.port.Leave,
 		Wake:            s.config.Polls.Done(),

@@ -21,6 +21,8 @@ type Conn struct {
 	last         bool // no request will be read after those in the pipeline
 	http10       bool // the requests in the pipeline use HTTP/1.0
 
+	notice notice // set by the first request
+
 	lastResponseAt int64 // Unix milliseconds at which the wait for the next request began
 	writeDeadline  int64 // in Unix seconds
 
@@ -129,7 +131,7 @@ func (c *Conn) run() {
 // begin waits for a request and begins it, together with the complete requests that are buffered after it.
 func (c *Conn) begin() error {
 	c.pipeline, c.current = c.pipeline[:0], 0
-	r, err := c.nextRequest(true)
+	r, err := c.awaitRequest()
 	if reason, is := err.(refusal); is {
 		c.refuse(reason)
 	}

@@ -10,6 +10,8 @@
 // writes them together. A new connection that has sent nothing, or a connection in a long poll, is parked: it has no goroutine and
 // no buffers (see park.go).
 //
+// A stopping server tries to leave no request with an unknown outcome: see acceptBacklog and notice.go.
+//
 // To prevent request smuggling, the server refuses requests that a proxy could parse differently, and closes the connection:
 // Content-Length together with chunks, lines that end without CR, and folded headers. It also refuses malformed requests, and tells
 // the client why. Rare methods and targets are handed to net/http, which answers one request and closes the connection.

@@ -89,6 +89,10 @@ type Config struct {
 	IdleTimeout     time.Duration // between requests
 	ShutdownTimeout time.Duration // for clients that send or read slowly while the server stops
 
+	// Notice408 and Notice503 are whole responses with these statuses, which say that a request was not executed
+	// because the server stops. See notice.go.
+	Notice408, Notice503 []byte
+
 	Enter func(net.Conn) (evicted net.Conn) // is called for every new connection, and returns a connection to close, or nil
 	Leave func(net.Conn)
 	Wake  <-chan struct{} // when it is closed, all connections check whether their calls still wait
@@ -241,6 +245,7 @@ const (
 // acceptBacklog accepts the connections that are already established when the server stops. The kernel would otherwise reset them,
 // and a client that has sent a request would not know whether it was executed.
 func (s *Server) acceptBacklog(l net.Listener) {
+	freezeBacklog(l)
 	waits, ok := l.(deadliner)
 	for accepted, empty := 0, 0; ok && empty < finalAcceptTimeouts && (accepted < minFinalAccepts || time.Since(s.stopped) < shutdownGrace); {
 		waits.SetDeadline(time.Now().Add(finalAcceptWait))

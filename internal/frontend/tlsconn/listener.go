@@ -28,6 +28,9 @@ func (l *Listener) Accept() (net.Conn, error) {
 	return &Conn{Conn: conn, listener: l}, nil
 }
 
+// NetListener returns the underlying listener.
+func (l *Listener) NetListener() net.Listener { return l.Listener }
+
 // SetDeadline ends an Accept that waits.
 func (l *Listener) SetDeadline(t time.Time) error {
 	if below, ok := l.Listener.(interface{ SetDeadline(time.Time) error }); ok {

@@ -1,0 +1,97 @@
+package http1
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestShutdownRefusesTheNextRequestOfAnIdleConnection(t *testing.T) {
+	for _, row := range []struct{ name, header, want string }{
+		{"proxy", "X-Forwarded-For: 10.0.0.7\r\nUser-Agent: Go-http-client/1.1", "503"},
+		{"Go", "User-Agent: Go-http-client/1.1", "408"},
+		{"never used", "", "408"},
+		{"a client that may not watch its connection", "User-Agent: Java/25", ""},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				config := testConfig()
+				config.Handler = new(echoHandler)
+				config.Notice408 = []byte("408")
+				config.Notice503 = []byte("503")
+				server := NewServer(config)
+				client, conn := net.Pipe()
+				defer client.Close()
+				server.accept(conn)
+				responses := bufio.NewReader(client)
+				if row.header != "" {
+					io.WriteString(client, "GET / HTTP/1.1\r\nHost: h\r\n"+row.header+"\r\n\r\n")
+					response, err := http.ReadResponse(responses, nil)
+					require.NoError(t, err)
+					require.NoError(t, response.Body.Close())
+				}
+				<-time.After(2 * shutdownGrace)
+				go server.Shutdown(t.Context())
+				rest, err := io.ReadAll(responses)
+				require.NoError(t, err)
+				require.Equal(t, row.want, string(rest))
+			})
+		})
+	}
+}
+
+// beforeTLS is a connection whose client may yet begin a handshake.
+type beforeTLS struct{ net.Conn }
+
+func (beforeTLS) IsTLS() bool { return false }
+
+func TestShutdownWritesNoPlaintextBeforeAHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config := testConfig()
+		config.Notice408 = []byte("408")
+		server := NewServer(config)
+		client, conn := net.Pipe()
+		server.stop()
+		server.accept(beforeTLS{conn})
+		written, err := io.ReadAll(client)
+		require.NoError(t, err)
+		require.Empty(t, written)
+	})
+}
+
+// slowHandshake is a connection whose first read ignores its deadline for a second, as during a TLS handshake.
+type slowHandshake struct {
+	net.Conn
+	done bool
+}
+
+func (c *slowHandshake) Read(b []byte) (int, error) {
+	if !c.done {
+		c.done = true
+		<-time.After(time.Second)
+	}
+	return c.Conn.Read(b)
+}
+
+func TestShutdownServesTheRequestAfterASlowHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config := testConfig()
+		config.Handler = new(echoHandler)
+		server := NewServer(config)
+		client, conn := net.Pipe()
+		defer client.Close()
+		server.stop()
+		server.accept(&slowHandshake{Conn: conn})
+		_, err := io.WriteString(client, post("x"))
+		require.NoError(t, err)
+		response, err := http.ReadResponse(bufio.NewReader(client), nil)
+		require.NoError(t, err)
+		require.Equal(t, http.StatusOK, response.StatusCode)
+	})
+}
