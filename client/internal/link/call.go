@@ -75,4 +75,5 @@ var (
 	ErrRetired       = fmt.Errorf("the call was not sent: %w", ErrNotAuthorized)
 	ErrSilent        = errors.New("the server has stopped sending data on this connection")
 	ErrEnded         = errors.New("the server closed the connection")
+	ErrDrained       = fmt.Errorf("%w, and has not executed the request", ErrEnded)
 )

@@ -437,6 +437,8 @@ func (c *Conn) answer(body []byte) error {
 		return err
 	case cmd == wire.Query:
 		return c.query(body)
+	case cmd == wire.Heartbeat && seq == lastFrameSeq && isLastFrame(body):
+		return ErrDrained
 	case cmd == wire.Heartbeat:
 		c.answersHeartbeats.Store(true)
 		c.heartbeatAnswered(seq)
@@ -467,6 +469,17 @@ func (c *Conn) answer(body []byte) error {
 		return ErrNotAuthorized
 	}
 	return err
+}
+
+// lastFrameSeq is the sequence number of the frame with which a server announces that it closes the connection. No
+// request has this number.
+const lastFrameSeq = 0
+
+// isLastFrame reports whether a response to a heartbeat with lastFrameSeq announces the close.
+func isLastFrame(body []byte) bool {
+	var answer wire.Answer
+	err := answer.Decode(body)
+	return err == nil && answer.Result == wire.NotAuthorized
 }
 
 // checkLogin retires the connection if the answer to a heartbeat says that its login has ended. An idle producer would
@@ -562,7 +575,8 @@ func (c *Conn) fail(err error) {
 }
 
 // goroutineDone is called when the reader or the writer exits. After both have exited, the count of written bytes is final, and it
-// fails the calls in flight. A call whose frame was not written completely was certainly not executed.
+// fails the calls in flight. A call whose frame was not written completely was certainly not executed. Neither was
+// one that the server has left unanswered before its last frame.
 func (c *Conn) goroutineDone() {
 	if c.running.Add(-1) > 0 {
 		return
@@ -575,7 +589,7 @@ func (c *Conn) goroutineDone() {
 	c.calls = nil
 	c.mu.Unlock()
 	for _, call := range left {
-		call.err = &Error{Addr: c.addr, Sent: call.end <= c.written.Load(), Err: err}
+		call.err = &Error{Addr: c.addr, Sent: err != ErrDrained && call.end <= c.written.Load(), Err: err}
 		call.finish()
 	}
 	close(c.ended)

@@ -507,3 +507,16 @@ func TestCloseFailsCallsInFlight(t *testing.T) {
 		require.ErrorIs(t, err, ErrClosed)
 	})
 }
+
+func TestCallThatCrossesTheLastFrameWasNotExecuted(t *testing.T) {
+	bubble(t, []string{"a"}, func(t *testing.T, w *world) {
+		w.Start("a", func(s *tcptest.Session, _ *tcptest.Request) {
+			s.Write(tcptest.Frame(lastFrameSeq, int32(wire.Heartbeat), tcptest.Answer{Result: wire.NotAuthorized}))
+		})
+		_, err := w.do(t.Context(), send("1"), time.Minute)
+		var failed *Error
+		require.ErrorAs(t, err, &failed)
+		require.ErrorIs(t, err, ErrDrained)
+		require.False(t, failed.Sent)
+	})
+}

@@ -97,6 +97,9 @@ func (c *conn) serve() {
 	written := make(chan error, 1)
 	go func() { written <- c.write() }()
 	err := c.read()
+	if err == errDrained {
+		c.announceClose()
+	}
 	if err == errDrained || err == errTooManyLogins {
 		c.out.end() // the writer first writes the queued responses
 	} else {
@@ -106,6 +109,9 @@ func (c *conn) serve() {
 	}
 	<-written
 	c.uncount()
+	if err == errDrained {
+		c.linger()
+	}
 	c.net.Close()
 	c.close()
 	c.discardOutbox()

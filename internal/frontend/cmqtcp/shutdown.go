@@ -2,6 +2,7 @@ package cmqtcp
 
 import (
 	"context"
+	"io"
 	"slices"
 	"time"
 
@@ -54,4 +55,31 @@ func (c *conn) drainIfQuiet() bool {
 		c.drain()
 	}
 	return quiet
+}
+
+// The last frame of a drained connection is a response to a heartbeat that nobody has sent. It tells the client that
+// the requests without a response were not executed. A client that does not know it ignores it like a late response.
+const (
+	lastFrameSeqno = 0
+	textLastFrame  = "the server closes the connection, and has not executed the unanswered requests"
+)
+
+// lingerTimeout limits the wait for a client to close a drained connection.
+const lingerTimeout = time.Second
+
+// announceClose queues the last frame. All requests that were read must have their responses in the outbox.
+func (c *conn) announceClose() {
+	if c.caller != nil {
+		c.respond(head{lastFrameSeqno, cmdHeartbeat, resultNotAuthorized, textLastFrame, nil})
+	}
+}
+
+// linger discards what the client still sends. Closing at once would answer that with a reset, which can destroy the
+// last responses.
+func (c *conn) linger() {
+	half, ok := c.net.(interface{ CloseWrite() error })
+	if ok && c.caller != nil && half.CloseWrite() == nil {
+		c.net.SetReadDeadline(time.Now().Add(lingerTimeout))
+		io.Copy(io.Discard, c.net) // ends with the client's close or the deadline
+	}
 }
