@@ -120,7 +120,8 @@ func (f failedSend) String() string {
 func newBalancerScene(t *testing.T) *balancerScene {
 	s := &balancerScene{t: t, net: NewNetwork(t, 3), certificates: t.TempDir()}
 	require.NoError(t, run(cmq, "cert", "ca", "--dir", s.certificates))
-	require.NoError(t, run(cmq, "cert", "server", address(Outside), "cmq.example.com", "--dir", s.certificates))
+	require.NoError(t, run(cmq, "cert", "server", address(Outside), "127.0.0.1", "cmq.example.com",
+		"--dir", s.certificates))
 	authority, err := os.ReadFile(filepath.Join(s.certificates, "ca.pem"))
 	require.NoError(t, err)
 	s.tls = &tls.Config{RootCAs: x509.NewCertPool()}
@@ -224,11 +225,16 @@ func (e statusError) Error() string { return fmt.Sprint("status ", int(e)) }
 
 // send lets every sender begin n sends at a fixed rate, and waits for their results.
 func (s *balancerScene) send(phase string, n int) map[*balancedSender][]failedSend {
+	return s.sendWhile(phase, func(begun int) bool { return begun < n })
+}
+
+// sendWhile is like send, and asks more whether each sender should begin another send.
+func (s *balancerScene) sendWhile(phase string, more func(begun int) bool) map[*balancedSender][]failedSend {
 	failures := map[*balancedSender][]failedSend{}
 	var sends sync.WaitGroup
 	ticker := time.NewTicker(sendInterval)
 	defer ticker.Stop()
-	for i := range n {
+	for i := 0; more(i); i++ {
 		for _, sender := range s.senders {
 			sends.Go(func() {
 				body := fmt.Sprint(sender.name, " ", phase, " ", i)

@@ -171,7 +171,7 @@ var releaseTable = []group{
 			needs: needs{
 				programs: []program{micromamba, {name: "/usr/bin/php", debian: "php-cli"}},
 				files: []file{
-					debianFile("/usr/lib/python3/dist-packages/boto3", "python3-boto3"),
+					debianBoto3,
 					debianFile("/usr/share/php/Symfony/Component/Messenger/Bridge/AmazonSqs", "php-symfony-amazon-sqs-messenger"),
 				},
 				disk: disk{gigabytes: 4, dirFrom: "CMQ_SQS_CLIENTS"},
@@ -251,9 +251,9 @@ var releaseTable = []group{
 		},
 		{
 			name:  "balancers",
-			shows: "behind each balancer of the manual, one bad node fails few sends, and no send is stored twice",
-			needs: faultNeeds(needs{programs: balancerPrograms}), minutes: 2,
-			steps: faults("TestBalancersWithOneBadNode"),
+			shows: "behind each balancer, a bad node fails few sends, rolling restarts none, and none is stored twice",
+			needs: faultNeeds(needs{programs: balancerPrograms, files: []file{debianBoto3}}), minutes: 4,
+			steps: faults("TestBalancersWithOneBadNode", "TestBalancersThroughRollingRestarts"),
 		},
 		{
 			name: "two-sites", shows: "two sites keep their guarantees through disasters, switchovers, partitions and a long outage",

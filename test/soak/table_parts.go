@@ -123,6 +123,8 @@ func debianFile(path, name string) file {
 	return file{pattern: path, what: name, remedy: "On Debian, run: sudo apt-get install " + name}
 }
 
+var debianBoto3 = debianFile("/usr/lib/python3/dist-packages/boto3", "python3-boto3")
+
 var helm = program{name: "helm", source: "https://helm.sh/docs/intro/install/"}
 
 func kubernetesServer(name string) program {
