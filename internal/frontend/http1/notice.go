@@ -16,21 +16,22 @@ import (
 type notice uint8
 
 const (
-	// noticeTimeout has status 408. It is usual on a connection that was never used, and it is the only status that
-	// Go's net/http discards without a log line.
-	noticeTimeout notice = iota
-	// noticeUnavailable has status 503, after which a proxy tries another node.
-	noticeUnavailable
-	noticeNone
+	noticeNone notice = iota // also before the first request, when the client is not known
+	noticeForProxy
+	noticeForGo // Config.NoticeForGo
 )
+
+// proxyNotice makes a proxy try another node. It has no body, because the proxy may pass it to a client of any
+// protocol, and boto3 does not retry after a body that it cannot parse.
+const proxyNotice = "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
 
 // noticeFor returns the kind of notice for the client that has sent r.
 func noticeFor(r *Request) notice {
 	switch {
 	case len(r.ForwardedFor) > 0:
-		return noticeUnavailable
+		return noticeForProxy
 	case bytes.HasPrefix(r.Headers.Get("user-agent"), []byte("Go-http-client/")):
-		return noticeTimeout
+		return noticeForGo
 	}
 	return noticeNone
 }
@@ -45,7 +46,7 @@ func (c *Conn) awaitRequest() (*Request, error) {
 	switch {
 	case isFirst && err == nil:
 		c.notice = noticeFor(r)
-	case c.endedByShutdown(err) && !c.mayBeginTLS():
+	case c.endedByShutdown(err):
 		c.writeNotice()
 	}
 	return r, err
@@ -56,20 +57,14 @@ func (c *Conn) endedByShutdown(err error) bool {
 	return err != nil && c.server.closing.Load() && (err == io.EOF || timedOut(err))
 }
 
-// mayBeginTLS reports whether the client may yet begin a handshake. It would take a notice for a server without TLS.
-func (c *Conn) mayBeginTLS() bool {
-	layer, ok := c.net.(interface{ IsTLS() bool })
-	return ok && !c.hadRequest && !layer.IsTLS()
-}
-
 func (c *Conn) writeNotice() {
 	switch c.notice {
 	case noticeNone:
 		return
-	case noticeTimeout:
-		c.out = append(c.out, c.server.config.Notice408...)
-	case noticeUnavailable:
-		c.out = append(c.out, c.server.config.Notice503...)
+	case noticeForProxy:
+		c.out = append(c.out, proxyNotice...)
+	case noticeForGo:
+		c.out = append(c.out, c.server.config.NoticeForGo...)
 	}
 	c.Flush()
 	c.last = true // close lingers, because a reset could destroy the notice

@@ -14,17 +14,16 @@ import (
 
 func TestShutdownRefusesTheNextRequestOfAnIdleConnection(t *testing.T) {
 	for _, row := range []struct{ name, header, want string }{
-		{"proxy", "X-Forwarded-For: 10.0.0.7\r\nUser-Agent: Go-http-client/1.1", "503"},
+		{"proxy", "X-Forwarded-For: 10.0.0.7\r\nUser-Agent: Go-http-client/1.1", proxyNotice},
 		{"Go", "User-Agent: Go-http-client/1.1", "408"},
-		{"never used", "", "408"},
+		{"never used", "", ""},
 		{"a client that may not watch its connection", "User-Agent: Java/25", ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				config := testConfig()
 				config.Handler = new(echoHandler)
-				config.Notice408 = []byte("408")
-				config.Notice503 = []byte("503")
+				config.NoticeForGo = []byte("408")
 				server := NewServer(config)
 				client, conn := net.Pipe()
 				defer client.Close()
@@ -44,25 +43,6 @@ func TestShutdownRefusesTheNextRequestOfAnIdleConnection(t *testing.T) {
 			})
 		})
 	}
-}
-
-// beforeTLS is a connection whose client may yet begin a handshake.
-type beforeTLS struct{ net.Conn }
-
-func (beforeTLS) IsTLS() bool { return false }
-
-func TestShutdownWritesNoPlaintextBeforeAHandshake(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		config := testConfig()
-		config.Notice408 = []byte("408")
-		server := NewServer(config)
-		client, conn := net.Pipe()
-		server.stop()
-		server.accept(beforeTLS{conn})
-		written, err := io.ReadAll(client)
-		require.NoError(t, err)
-		require.Empty(t, written)
-	})
 }
 
 // slowHandshake is a connection whose first read ignores its deadline for a second, as during a TLS handshake.

@@ -89,9 +89,9 @@ type Config struct {
 	IdleTimeout     time.Duration // between requests
 	ShutdownTimeout time.Duration // for clients that send or read slowly while the server stops
 
-	// Notice408 and Notice503 are whole responses with these statuses, which say that a request was not executed
-	// because the server stops. See notice.go.
-	Notice408, Notice503 []byte
+	// NoticeForGo is a whole response that tells the Go SDK that its request was not executed; see notice.go. Its
+	// status must be 408, because net/http logs any other response on an idle connection.
+	NoticeForGo []byte
 
 	Enter func(net.Conn) (evicted net.Conn) // is called for every new connection, and returns a connection to close, or nil
 	Leave func(net.Conn)
