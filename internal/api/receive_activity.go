@@ -32,4 +32,8 @@ func (a *ReceiveActivity) Add(other ReceiveActivity) {
 type QueueShardDetails struct {
 	Discards Discards        `json:"discards,omitzero"`
 	Receives ReceiveActivity `json:"receives,omitzero"`
+
+	// Stuck is the part of ShardStatus.Active that consumers have received before, or that waits for other messages of
+	// its group.
+	Stuck int64 `json:"stuck,omitempty"`
 }

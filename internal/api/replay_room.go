@@ -9,11 +9,15 @@ type ReplayRoom struct {
 	WaitsFor string
 	// MaxWindow is how many copies the queue may hold inside the margin, to keep its consumers busy. It is at least 1.
 	MaxWindow int64
+	// Spare is how many copies fit outside the last part of the margin, if Copies is 0. The replay uses them to get past
+	// messages that the consumers do not delete.
+	Spare uint64
 }
 
 // QueueBacklog is what a replay needs to know to follow the consumers of its queue.
 type QueueBacklog struct {
-	Ready      int64
-	Undeleted  int64 // ready, in flight, or delayed in the way that the replay's copies are
+	Fresh      int64 // no consumer has had them, and one could receive them now
+	Delayed    int64 // in the way that the replay's copies are
+	Undeleted  int64 // those two, and the messages that are in flight or stuck; see QueueShardDetails.Stuck
 	Rewindable int64
 }

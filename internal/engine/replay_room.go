@@ -31,34 +31,54 @@ const (
 )
 
 // pace is the state of a replay into a queue that has no room. It then only replaces what the consumers delete: it
-// keeps the queue's backlog at no more than floor + window. The zero value means that the replay has room.
+// keeps the queue's backlog at no more than floor + window. As far as api.ReplayRoom.Spare allows, it also replaces the
+// messages that are in flight or stuck: it keeps the others at no more than freshFloor + window. The zero value means
+// that the replay has room.
 type pace struct {
-	waitsFor string
-	floor    int64  // the smallest backlog that was seen, which may be messages that nobody can receive
-	window   int64  // starts at 1, and doubles whenever it has left the consumers without a ready message
-	credit   uint64 // the copies that the next page may make
-	usedUp   bool   // the last page has made all the copies of its credit, and window has not grown since
+	waitsFor   string
+	floor      int64  // the smallest backlog that was seen, which may be messages that nobody can receive
+	freshFloor int64  // the same, without the messages that are in flight or stuck
+	window     int64  // starts at 1, and doubles whenever it has left the consumers without a fresh message
+	credit     uint64 // the copies that the next page may make
+	ofSpare    uint64 // the part of credit that needs api.ReplayRoom.Spare
+	usedUp     bool   // the last page has made all the copies of its credit, and window has not grown since
 
 	pause time.Duration // the last pause; 0 once the queue has had room again
 }
 
 // observe sets the credit from the backlog of the queue, in which all copies have arrived.
-func (p *pace) observe(backlog api.QueueBacklog, maxWindow int64) {
+func (p *pace) observe(backlog api.QueueBacklog, room api.ReplayRoom) {
 	held := backlog.Undeleted
+	fresh := backlog.Fresh + backlog.Delayed
 	if p.waitsFor == api.ReplayAwaitsDiskSpace {
 		held += backlog.Rewindable
+		fresh += backlog.Rewindable
 	}
 	if p.window == 0 {
 		p.window = 1
 		p.floor = held
+		p.freshFloor = fresh
 	}
 	p.floor = min(p.floor, held)
-	if backlog.Ready == 0 && (p.usedUp || held >= p.floor+p.window) {
+	p.freshFloor = min(p.freshFloor, fresh)
+	if backlog.Fresh == 0 && (p.usedUp || held >= p.floor+p.window) {
 		p.window *= 2
 		p.usedUp = false
 	}
-	p.window = min(p.window, maxWindow)
-	p.credit = uint64(max(p.floor+p.window-held, 0))
+	p.window = min(p.window, room.MaxWindow)
+	forDeleted := uint64(max(p.floor+p.window-held, 0))
+	forReceived := uint64(max(p.freshFloor+p.window-fresh, 0))
+	p.credit = max(forDeleted, forReceived)
+	p.ofSpare = p.credit - forDeleted
+	p.limitToSpare(room.Spare)
+}
+
+// limitToSpare lowers the credit to the room that is left, which other replays can take at any time.
+func (p *pace) limitToSpare(spare uint64) {
+	if p.ofSpare > spare {
+		p.credit -= p.ofSpare - spare
+		p.ofSpare = spare
+	}
 }
 
 // pageLimit is what the next page of a replay may have.
@@ -105,6 +125,7 @@ func (m *Machine) limitPage(r *replaying, wanted uint64) pageLimit {
 	if !m.noCopyWaits(r.id) { // the replay continues when the waiting copies have left the shard
 		return pageLimit{}
 	}
+	r.pace.limitToSpare(room.Spare)
 	until, expires := m.expiringHistory(r.id)
 	switch {
 	case expires:
@@ -112,7 +133,7 @@ func (m *Machine) limitPage(r *replaying, wanted uint64) pageLimit {
 	case r.pace.credit > 0:
 		limit.copies = min(wanted, r.pace.credit)
 	default:
-		m.askForBacklog(r, room.MaxWindow)
+		m.askForBacklog(r, room)
 		return pageLimit{}
 	}
 	return limit
@@ -143,7 +164,7 @@ func (m *Machine) expiringHistory(id api.ShardID) (until int64, expires bool) {
 }
 
 // askForBacklog finds out whether the consumers of the queue have made room for copies, and continues the replay.
-func (m *Machine) askForBacklog(r *replaying, maxWindow int64) {
+func (m *Machine) askForBacklog(r *replaying, room api.ReplayRoom) {
 	var backlog api.QueueBacklog
 	var err error
 	r.busy = true
@@ -152,7 +173,7 @@ func (m *Machine) askForBacklog(r *replaying, maxWindow int64) {
 			return
 		}
 		if err == nil {
-			r.pace.observe(backlog, maxWindow)
+			r.pace.observe(backlog, room)
 		}
 		if r.pace.credit > 0 {
 			r.pace.pause = 0
@@ -172,6 +193,7 @@ func (m *Machine) reserveRoom(r *replaying, copies uint64) (settle func(*api.Rep
 	}
 	paced := r.pace.credit > 0
 	r.pace.credit = 0
+	r.pace.ofSpare = 0
 	charge := m.cfg.ReplayBudget.Reserve(r.id, int(copies))
 	return func(page *api.ReplayPage) {
 		r.pace.usedUp = paced && uint64(len(page.Bodies)) == copies

@@ -14,6 +14,7 @@ import (
 // fakeBudget has room for a number of copies, and stands for the subscription's queue.
 type fakeBudget struct {
 	room     int
+	spare    int // how far room can fall below 0 before api.ReplayRoom.Spare is used up
 	waitsFor string
 	backlog  api.QueueBacklog
 	err      error
@@ -26,7 +27,7 @@ func (b *fakeBudget) Room(_ api.ShardID, copies, bytes int64) api.ReplayRoom {
 	if b.room > 0 {
 		return api.ReplayRoom{Copies: uint64(b.room)}
 	}
-	return api.ReplayRoom{WaitsFor: b.waitsFor, MaxWindow: 8}
+	return api.ReplayRoom{WaitsFor: b.waitsFor, MaxWindow: 8, Spare: uint64(max(b.room+b.spare, 0))}
 }
 
 func (b *fakeBudget) Reserve(_ api.ShardID, reserved int) func(copies, bytes int) {
@@ -70,7 +71,7 @@ func (r *roomRig) transfer() {
 			return
 		}
 		r.delivered += n
-		r.budget.backlog.Ready += int64(n)
+		r.budget.backlog.Fresh += int64(n)
 		r.budget.backlog.Undeleted += int64(n)
 		r.do(api.Request{Shard: outbox.Shard(), Call: &api.Forget{Number: list.FirstTransfer + uint64(n)}})
 	}
@@ -118,7 +119,7 @@ func TestReplayWithoutRoomFollowsTheConsumers(t *testing.T) {
 			r.begin(time.Hour)
 			var held []int64
 			for range 6 {
-				held = append(held, r.budget.backlog.Ready)
+				held = append(held, r.budget.backlog.Fresh)
 				r.budget.backlog = api.QueueBacklog{Undeleted: stuck}
 				r.pass(minBacklogPause)
 				r.transfer()
@@ -128,10 +129,36 @@ func TestReplayWithoutRoomFollowsTheConsumers(t *testing.T) {
 	}
 }
 
+func TestFailingMessagesUseOnlyTheSpareRoom(t *testing.T) {
+	r := newRoomRig(t, 1000, 0)
+	r.budget.spare = 100
+	r.begin(time.Hour)
+	r.wait(5)
+	require.Equal(t, 1, r.delivered, "the queue has no consumers")
+	for range 40 {
+		r.budget.backlog.Fresh = 0
+		r.wait(1)
+		require.LessOrEqual(t, r.budget.backlog.Fresh, int64(8))
+	}
+	require.Equal(t, 100, r.delivered)
+}
+
+func TestDelayedCopiesCountAgainstTheWindow(t *testing.T) {
+	r := newRoomRig(t, 1000, 0)
+	r.budget.spare = 100
+	r.begin(time.Hour)
+	for range 40 {
+		r.budget.backlog = api.QueueBacklog{Delayed: int64(r.delivered), Undeleted: int64(r.delivered)}
+		r.wait(1)
+	}
+	require.Equal(t, 8, r.delivered)
+}
+
 func TestRewindableMessagesMakeNoRoomOnDisk(t *testing.T) {
 	for waitsFor, continues := range map[string]bool{api.ReplayAwaitsDiskSpace: false, api.ReplayAwaitsQuota: true} {
 		r := newRoomRig(t, 1000, 0)
 		r.budget.waitsFor = waitsFor
+		r.budget.spare = 100
 		r.begin(time.Hour)
 		for range 20 {
 			r.budget.backlog = api.QueueBacklog{Rewindable: int64(r.delivered)}

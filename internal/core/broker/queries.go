@@ -277,6 +277,14 @@ func (b *Broker) View(id api.ShardID, now int64, state api.State, from *command.
 	return s.View(b.now(s, now), state, from, back)
 }
 
+// Stuck is queue.Shard.Stuck, or 0 if the shard does not exist.
+func (b *Broker) Stuck(id api.ShardID, now int64) int64 {
+	if s := b.shards[id]; s != nil {
+		return s.Stuck(b.now(s, now))
+	}
+	return 0
+}
+
 // GroupView is queue.Shard.GroupView. The shard must exist.
 func (b *Broker) GroupView(id api.ShardID, now int64, state api.State, from *command.LaneSeq, back bool, groupID string) *View {
 	s := b.shards[id]

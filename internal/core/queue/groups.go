@@ -78,6 +78,7 @@ type groupCounts struct {
 	delayed   uint64 // pending messages that wait for a groupDelay
 	deleted   uint64 // as lane.deleted, if rewinding is on
 	available uint64 // a lower bound of the messages that can be delivered now, which is 0 only if there is none
+	stuck     uint64 // pending messages that are not delayed, and wait for messages in flight or returned ones
 
 	replay replayCounts // zero unless the lane has replayed messages
 }
@@ -88,6 +89,7 @@ func (c *groupCounts) replace(old, now groupCounts) {
 	c.delayed += now.delayed - old.delayed
 	c.deleted += now.deleted - old.deleted
 	c.available += now.available - old.available
+	c.stuck += now.stuck - old.stuck
 	c.replay.replace(old.replay, now.replay)
 }
 
@@ -314,6 +316,9 @@ func (s *Shard) countGroup(g *group) groupCounts {
 	c := groupCounts{pending: g.pending(), available: s.available(g)}
 	if len(g.delays) > 0 {
 		c.delayed = g.pendingFrom(g.delays[0].from)
+	}
+	if c.pending > 0 && (c.available == 0 || (s.FIFO() && s.firstReturned(g).n > 0)) {
+		c.stuck = c.pending - c.delayed
 	}
 	if s.rewindEnabled() {
 		c.deleted = g.deleted()

@@ -35,6 +35,12 @@ func (s *Shard) Status(now int64) api.ShardStatus {
 	return st
 }
 
+// Stuck returns api.QueueShardDetails.Stuck.
+func (s *Shard) Stuck(now int64) int64 {
+	back := s.flights.countExpired(now) - s.countDying(now)
+	return int64(s.returned.n+s.groups.totals().stuck) + int64(back)
+}
+
 // hasDeadLetterQueue reports whether the shard has a dead-letter policy.
 func (s *Shard) hasDeadLetterQueue() bool { return s.attributes.Value().DeadLetter.Queue != 0 }
 

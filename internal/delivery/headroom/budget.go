@@ -26,7 +26,7 @@ const (
 	quotaMarginShare = 10
 	diskMarginShare  = 2
 	// A replay that can end by using a part of the margins leaves only the margins divided by this number. Scripts wait
-	// for the end of a replay before they start consumers.
+	// for the end of a replay before they start consumers. Messages that keep failing may use that part too.
 	finalMarginShare = 4
 	// timesStored is how often one disk can have a copy: in the subscription, and in the queue.
 	timesStored = 2
@@ -136,6 +136,9 @@ func (b *Budget) Room(outbox api.ShardID, restCopies, restBytes int64) api.Repla
 	}
 	room := b.roomOutside(&to, leave, shares)
 	room.MaxWindow = to.maxWindow(final)
+	if room.Copies == 0 {
+		room.Spare = b.roomOutside(&to, final, shares).Copies
+	}
 	if to.sub.Push.Paused { // room would not let it continue
 		room.WaitsFor = ""
 	}
@@ -154,7 +157,7 @@ func (b *Budget) fits(to *target, leave margins, copies, bytes int64) bool {
 	return room >= copies
 }
 
-// roomOutside returns this node's share of the room outside these margins, without MaxWindow.
+// roomOutside returns this node's share of the room outside these margins, without MaxWindow and Spare.
 func (b *Budget) roomOutside(to *target, leave margins, shares int64) api.ReplayRoom {
 	copies, counted := b.roomInQuota(to, leave.messages, shares)
 	known := counted
@@ -261,10 +264,15 @@ func (b *Budget) Backlog(outbox api.ShardID) (backlog api.QueueBacklog, err erro
 		if err != nil {
 			return backlog, err
 		}
-		backlog.Ready += reply.Status.Active
+		details, err := api.ReadPayload[api.QueueShardDetails](reply.Payload)
+		if err != nil {
+			return backlog, err
+		}
+		backlog.Fresh += reply.Status.Active - details.Stuck
 		backlog.Undeleted += reply.Status.Active + reply.Status.Inactive
 		backlog.Rewindable += reply.Status.Rewindable
 		if delaysCopies {
+			backlog.Delayed += reply.Status.Delayed
 			backlog.Undeleted += reply.Status.Delayed
 		}
 	}
