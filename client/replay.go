@@ -34,6 +34,9 @@ type Replay struct {
 	Remaining int64 `param:"replayRemainingMsgNum"` // not read or not delivered yet; a cancel skips them
 	Accepted  int64 `param:"replayAcceptedMsgNum"`  // by the subscription's filters, so far
 	Missed    int64 `param:"replayMissedMsgNum"`    // they expired before their delivery, or were unreadable
+
+	// SkippedGroups counts the groups whose unread messages Topic.DeleteWaiting has given up.
+	SkippedGroups int64 `param:"replaySkippedGroupNum"`
 }
 
 // RewindSubscription delivers the messages that were published at or after start again, to this subscription alone.

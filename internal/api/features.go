@@ -28,3 +28,6 @@ const FeaturePauseMetrics = ClusterLevel(Level10)
 
 // FeatureFairness: Schedule.Fairness, ChangeVisibility.Retry, and the flag of an excused retry in a shard's snapshot.
 const FeatureFairness = SharedLevel(Level10)
+
+// FeatureSkippedGroups: Replay.Skip, ReplayPage.Skips, and the skipped groups of a replay in a shard's snapshot.
+const FeatureSkippedGroups = SharedLevel(Level10)

@@ -62,6 +62,9 @@ var (
 	ErrReplayRunning = ErrJobRunning.Variant("replay_running",
 		Phrasef("the subscription is replaying; wait until the replay has finished, or cancel it"))
 	ErrNoReplay = ErrUnsupported("the subscription is not replaying")
+
+	ErrSkippedGroups = ErrUnsupported("a replay can skip at most %d groups; wait until it has finished, or cancel it",
+		MaxSkippedGroups)
 )
 
 // ErrReplayTime refuses a time outside a topic's rewind window.
@@ -100,10 +103,33 @@ type CopyCount struct{ Messages, Bytes uint64 }
 // copies take disk space and count towards a quota, and each may keep two groups open in memory.
 func MaxBlockedCopies() CopyCount { return CopyCount{Messages: 10_000, Bytes: 64 << 20} }
 
-// Replay starts or cancels the replay of a subscription. Reply: Payload is the ReplayStatus.
+// Replay starts or cancels the replay of a subscription, or lets it skip a group. Reply: Payload is the ReplayStatus.
 type Replay struct {
 	Start  ReplayStart
 	Cancel bool
+	Skip   SkippedGroup `json:",omitzero"` // if it is set, the other fields are ignored
+}
+
+// SkippedGroup names the messages that a running replay no longer copies.
+type SkippedGroup struct {
+	ID    string // empty: the messages without a group id
+	Until int64  // they were published before this time, as clients see it, in Unix milliseconds; not 0
+}
+
+// MaxSkippedGroups limits the groups that one replay skips, because every snapshot lists them.
+const MaxSkippedGroups = 1000
+
+// Skips reports whether Skip is set.
+func (c *Replay) Skips() bool { return c.Skip != SkippedGroup{} }
+
+// tagged is the part of TaggedFields for a Replay.
+func (c *Replay) tagged(t *Tags) {
+	TagInt(t, 1, TagOnly, &c.Start.HistoryBegins)
+	c.Start.tagMaxBlocked(t, 2)
+	if Tag(t, 3, FeatureSkippedGroups, &c.Skip) {
+		t.Form.Text(&c.Skip.ID)
+		codec.Int(t.Form, &c.Skip.Until)
+	}
 }
 
 // ReplayPage continues a replay with the messages that the leader has read from the history. Only a leader makes it.
@@ -112,6 +138,10 @@ type ReplayPage struct {
 	From, Next uint64 // the page covers these positions of the history; it applies only to a replay that is at From
 	Reached    int64  // the publish time of the page's last message; 0: it has none
 	Lost       bool   // no replica can read the messages of the page
+
+	// Skips counts the changes of the replay's skipped groups before the page was read. After a further change, the
+	// page no longer applies.
+	Skips uint64 `json:",omitempty"`
 
 	// These have one item for each message that the subscription's filters accept.
 	Positions    []uint64
@@ -170,6 +200,7 @@ func (p *ReplayPage) tagged(t *Tags) {
 			codec.Uint(t.Form, &p.Earlier[i].Seq)
 		}
 	}
+	TagUint(t, 4, FeatureSkippedGroups, &p.Skips)
 }
 
 // tagMaxBlocked visits the optional field MaxBlocked.
@@ -243,6 +274,10 @@ type ReplayStatus struct {
 	Remaining int64 `json:"remaining"`
 	Accepted  int64 `json:"accepted"` // by the subscription's filters, so far
 	Missed    int64 `json:"missed"`   // they expired before their delivery, or were unreadable
+
+	// SkippedGroups counts the groups whose waiting messages were deleted while the replay was reading. Their unread
+	// messages count like those that the filters reject.
+	SkippedGroups int64 `json:"skippedGroups,omitempty"`
 }
 
 // HistoryStatus describes what a topic's history has.

@@ -9,8 +9,8 @@ type ReplayRoom struct {
 	WaitsFor string
 	// MaxWindow is how many copies the queue may hold inside the margin, to keep its consumers busy. It is at least 1.
 	MaxWindow int64
-	// Spare is how many copies fit outside the last part of the margin, if Copies is 0. The replay uses them to get past
-	// messages that the consumers do not delete.
+	// Spare is how many copies fit outside the last part of the margin, if Copies is 0. The replay uses them to get
+	// past messages that the consumers do not delete.
 	Spare uint64
 }
 

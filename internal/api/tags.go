@@ -196,8 +196,7 @@ func TaggedFields(t *Tags, call Call) {
 		TagInt(t, 4, TagOnly, &c.Replay.HistoryBegins)
 		c.Replay.tagMaxBlocked(t, 5)
 	case *Replay:
-		TagInt(t, 1, TagOnly, &c.Start.HistoryBegins)
-		c.Start.tagMaxBlocked(t, 2)
+		c.tagged(t)
 	case *ReplayPage:
 		c.tagged(t)
 	case *Forget:

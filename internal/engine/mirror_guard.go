@@ -90,7 +90,7 @@ func onlyConsumes(call api.Call) bool {
 	case *api.ChangeDelay:
 		return call.Due && len(call.Bodies) == 0
 	case *api.Replay:
-		return call.Cancel
+		return call.Cancel || call.Skips()
 	case *api.ReplayPage:
 		return len(call.Bodies) == 0
 	}

@@ -126,7 +126,7 @@ func (m *Machine) viewOfPeek(shard api.ShardID, ask *api.Peek, from *command.Lan
 	case !m.b.Has(shard):
 		return nil
 	case ask.GroupID != nil:
-		return m.b.GroupView(shard, m.now, ask.State, from, ask.Back, *ask.GroupID)
+		return m.b.GroupView(shard, m.now, ask, from)
 	}
 	return m.b.View(shard, m.now, ask.State, from, ask.Back)
 }

@@ -239,7 +239,7 @@ func fillPage(plan *broker.ReplayPlan, read []api.Message, filter *broker.Filter
 	for i := 0; i < len(read) && uint64(len(page.Positions)) < plan.MaxCopies; i++ {
 		page.Next = plan.Positions[i].Seq + 1
 		page.Reached = read[i].Enqueued.UnixMilli()
-		if filter.AcceptsStored(&read[i]) {
+		if !plan.Skipped.Has(&read[i]) && filter.AcceptsStored(&read[i]) {
 			page.Add(plan.Positions[i].Seq, &read[i])
 		}
 	}
@@ -255,7 +255,8 @@ func (m *Machine) proposePage(r *replaying, page *api.ReplayPage) {
 		m.replayTurns.setProposed(r.page, sizeOf(req))
 	}
 	m.Submit(m.now, req, func(result *Result, err error) {
-		if err == nil && result.Reply.Err != nil && !result.Reply.Err.Is(api.ErrNoReplay) { // that one follows a cancel
+		// ErrNoReplay follows a cancel, or a change of the skipped groups.
+		if err == nil && result.Reply.Err != nil && !result.Reply.Err.Is(api.ErrNoReplay) {
 			err = result.Reply.Err
 		}
 		m.endPage(r, err)

@@ -79,6 +79,7 @@ func TestReplayEndsOnAFullDiskWhenTheHistoryIsGone(t *testing.T) {
 func TestEndOfAReplayPassesAFullMirror(t *testing.T) {
 	require.True(t, onlyConsumes(&api.Replay{Cancel: true}))
 	require.True(t, onlyConsumes(&api.ReplayPage{}))
+	require.True(t, onlyConsumes(&api.Replay{Skip: api.SkippedGroup{Until: 1}}))
 	require.False(t, onlyConsumes(&api.Replay{}))
 	require.False(t, onlyConsumes(&api.ReplayPage{Bodies: [][]byte{{}}}))
 }

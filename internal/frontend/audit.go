@@ -159,8 +159,8 @@ func (n *AuditBuffer) recordResend(t *Target, id api.MsgID, outcome error) {
 	n.recordOutcome(record, t.auditedMessages([]api.MsgID{id}), func(*api.Reply, error) {})(nil, outcome)
 }
 
-// recordReplay records the outcome of starting or cancelling a replay, which changes no metadata. from is zero for a
-// cancel.
+// recordReplay records the outcome of a change of a replay, which changes no metadata. from is zero unless the replay
+// starts.
 func (n *AuditBuffer) recordReplay(t *Target, action string, from time.Time, outcome error) {
 	if n == nil {
 		return

@@ -2,6 +2,8 @@ package frontend
 
 import (
 	"context"
+	"errors"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 )
@@ -13,10 +15,19 @@ type WaitingDeletion struct {
 	// future time by the present, so that a preview and all parts of the deletion can cover the same messages.
 	Until int64
 	From  *api.Position // where the next part begins
+
+	// GroupID selects one group; nil: all. The empty id is the group of the messages without an id.
+	GroupID *string
+	// SkipsUnread is a result: the subscription replays, so the deletion includes the part of the group that the replay
+	// has not read. That part is not counted.
+	SkipsUnread bool
 }
 
+var errGroupOfHistory = api.ErrUnsupported("the messages in a topic's history cannot be deleted by group; " +
+	"delete them by id, or delete the group from a subscription")
+
 // DeleteWaiting executes the next part of a deletion, and returns its number of messages. It updates d for the next part;
-// d.From is nil after the last. It can fail with ErrReplayRunning.
+// d.From is nil after the last. Without a group, it can fail with ErrReplayRunning.
 func (b *Backend) DeleteWaiting(ctx context.Context, t Target, d *WaitingDeletion) (int64, error) {
 	if err := b.checkMessageChange(&t, &MessageChange{Change: api.ChangeDelete}); err != nil {
 		return 0, err
@@ -25,13 +36,15 @@ func (b *Backend) DeleteWaiting(ctx context.Context, t Target, d *WaitingDeletio
 	if err != nil {
 		return 0, err
 	}
-	if err := b.checkNotReplaying(ctx, &t); err != nil {
-		return 0, err
-	}
 	if end := b.clock.Now().UnixMilli() + 1; d.Until == 0 || d.Until > end {
 		d.Until = end
 	}
-	look := &api.Peek{State: api.StateAll, Remaining: true, Max: api.MaxRemaining, Until: d.Until, From: d.From}
+	if err := b.preventFurtherCopies(ctx, &t, d); err != nil {
+		return 0, err
+	}
+	look := &api.Peek{
+		State: api.StateAll, Remaining: true, Max: api.MaxRemaining, Until: d.Until, From: d.From, GroupID: d.GroupID,
+	}
 	if onlyReady {
 		look.State = api.StateReady
 	}
@@ -51,16 +64,34 @@ func (b *Backend) DeleteWaiting(ctx context.Context, t Target, d *WaitingDeletio
 	return deleted.Messages, err
 }
 
-// checkNotReplaying refuses a subscription that replays. The replay would replace the deleted copies with further ones,
-// so a deletion would take more than its preview has counted.
-func (b *Backend) checkNotReplaying(ctx context.Context, t *Target) error {
-	if t.subscription == HistoryName {
+// preventFurtherCopies keeps a running replay from replacing the deleted copies: the replay skips the group from now
+// on. Without a group, that would cancel the replay, so the deletion is refused.
+func (b *Backend) preventFurtherCopies(ctx context.Context, t *Target, d *WaitingDeletion) error {
+	switch {
+	case t.subscription == HistoryName && d.GroupID != nil:
+		return errGroupOfHistory
+	case t.subscription == HistoryName:
 		return nil
 	}
 	s, _, err := b.unguardedFor(t).SubscriptionAttributes(ctx, t.owner, t.name, t.subscription)
-	if err == nil && isReplaying(s) {
+	switch {
+	case err != nil || !isReplaying(s):
+		return err
+	case d.GroupID == nil:
 		return api.ErrReplayRunning
+	case b.SharedLevel() < api.FeatureSkippedGroups:
+		return api.ErrUpgradePending
 	}
+	d.SkipsUnread = true
+	if d.CountOnly {
+		return nil
+	}
+	skip := &api.Replay{Skip: api.SkippedGroup{ID: *d.GroupID, Until: d.Until}}
+	_, err = b.unguarded.Follow(ctx, api.Request{Shard: s.ID.Shard(), Call: skip, By: t.caller.traceCaller()})
+	if errors.Is(err, api.ErrNoReplay) { // it has just ended
+		return nil
+	}
+	t.caller.Audit.recordReplay(t, t.action.String(), time.Time{}, err)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/cmqtest"
 	"github.com/opencmq/cmq/internal/cli/exit"
 )
@@ -114,6 +115,36 @@ func TestWaitingMessagesAreNotDeletedDuringAReplay(t *testing.T) {
 	n.says("subscription rewind events shop --cancel")
 	require.Regexp(t, `would be deleted +1\n`, n.says(deletion+"--dry-run"))
 	require.Regexp(t, `messages deleted +1\n`, n.says(deletion+"--yes"))
+}
+
+func TestDeletionOfAGroupSaysThatTheReplaySkipsIt(t *testing.T) {
+	t.Parallel()
+	n, _ := withLongReplay(t)
+	n.says("topic publish events one two --group gone")
+	n.says("topic publish events three --group other")
+	const deletion = "subscription delete-messages events shop "
+	const unread = "that the replay has not read yet"
+	require.Regexp(t, `failed messages deleted +0\n`, n.says(deletion+"--group gone --yes"))
+	n.said(exit.Usage, "", deletion+"--waiting --group= --yes")
+	n.said(exit.Usage, "", "subscription delete-messages events .history --group gone --yes")
+	_, err := n.Client().Topic("events").DeleteWaiting(t.Context(), client.TopicHistory,
+		client.WaitingOptions{GroupID: new("gone")})
+	require.ErrorContains(t, err, "cannot be deleted by group")
+	require.Equal(t, "one\ntwo\n", n.says("subscription peek events .history --group gone --body"))
+	require.Contains(t, n.says(deletion+"--waiting --group gone --dry-run"), unread)
+	require.Contains(t, n.says(deletion+"--waiting --group gone --dry-run -o json"), `"skipsUnread"`)
+	require.NotContains(t, n.says("subscription show events shop"), "skipped groups")
+
+	require.Contains(t, n.said(exit.OK, "shop\n", deletion+"--waiting --group gone"),
+		"delete 2 waiting messages of the group gone and all of that group "+unread)
+	require.Regexp(t, `replay skipped groups +1\n`, n.says("subscription show events shop"))
+	require.Contains(t, n.says(deletion+"--waiting --no-group --yes"), unread)
+	require.Eventually(t, func() bool {
+		return strings.Contains(n.says("subscription show events shop"), "finished")
+	}, time.Minute, 10*time.Millisecond)
+	require.Equal(t, "three\n", n.says("subscription peek events shop --body"))
+	require.NotContains(t, n.says(deletion+"--waiting --group other --yes"), unread)
+	require.Empty(t, n.says("subscription peek events shop --body"))
 }
 
 func TestSearchWithoutResultNamesTheRunningReplay(t *testing.T) {

@@ -34,3 +34,24 @@ func TestDeletionOfAMessageTakesItsReplayedCopy(t *testing.T) {
 	require.NotContains(t, s.page(path+"/messages"), "poison")
 	require.Contains(t, s.page(path+"/messages"), "coupon")
 }
+
+func TestDeletionOfAGroupDuringAReplayNamesItsUnreadPart(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	s.withRewindWindow()
+	s.subscribeAbsentAgent()
+	for _, group := range []string{"poison", "coupon"} {
+		_, err := s.client.Topic("t1").Publish(t.Context(), group, client.PublishOptions{GroupID: group})
+		require.NoError(t, err)
+	}
+	const path = "topic/t1/subscription/s1"
+	const unread = "the part of this group that it has not read yet"
+	question := s.postAccepted(path+"/messages", "waitingGroup", "poison")
+	require.NotContains(t, question, unread)
+	s.confirm("", path, "do", "rewind", "back", "1h")
+	_, question = s.submit(question, path+"/messages", "confirm", "s1")
+	require.Contains(t, question, unread, "the console asks again")
+	s.submit(question, path+"/messages", "confirm", "s1")
+	require.NotContains(t, s.page(path+"/messages"), "poison")
+	require.Contains(t, s.page(path+"/messages"), "coupon")
+}

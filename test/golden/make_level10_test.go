@@ -3,6 +3,7 @@
 package golden
 
 import (
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/client"
@@ -15,6 +16,7 @@ func (m *maker) level10() {
 		f.recordedPauses()
 		f.failedMessages() // its shard records the times of the failures
 		f.waitingRetries()
+		f.replayThatSkipsAGroup()
 	})
 	m.killSingleServer(f)
 }
@@ -52,4 +54,30 @@ func (f *features) waitingRetries() {
 	f.ok(q.BatchRetry(f.ctx, []string{next.Handle}, 10*time.Hour))
 	f.add(queueQuery("GetQueueAttributes", queue), `"activeMsgNum":1`, `"inactiveMsgNum":2`)
 	f.useReceive(queue, nil, "waits")
+}
+
+// replayThatSkipsAGroup leaves a paused replay into a queue that has yet to read the last message of a deleted group.
+func (f *features) replayThatSkipsAGroup() {
+	topic, from := f.topicWithWindow("tenants")
+	handle := f.c.Topic(topic)
+	publish := func(group string, n int) {
+		_, err := handle.BatchPublish(f.ctx, slices.Repeat([]string{group}, n), client.PublishOptions{GroupID: group})
+		f.ok(err)
+	}
+	publish("gone", client.MaxBatch) // as many as a paused replay reads ahead
+	publish("stays", client.MaxBatch)
+	publish("gone", 1)
+	queue := f.createQueue("tenants", client.Settings{})
+	late := client.Subscription{Protocol: client.ToQueue, Endpoint: queue, From: from}
+	late.Push.Paused = new(true)
+	f.subscribe(topic, "copy", late)
+	status := subscriptionQuery("GetSubscriptionAttributes", topic)
+	f.awaitOnly(status, `"replayAcceptedMsgNum":16`)
+	_, err := handle.DeleteWaiting(f.ctx, "copy", client.WaitingOptions{GroupID: new("gone")})
+	f.ok(err)
+	f.await(status, `"replayState":"running"`, `"replayAcceptedMsgNum":32`, `"replaySkippedGroupNum":1`)
+	resume := subscriptionQuery("SetSubscriptionAttributes", topic, "paused", "false")
+	resume.Only = "code"
+	f.use(resume, "0")
+	f.useReceive(queue, newInQueue, "stays")
 }

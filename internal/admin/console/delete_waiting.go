@@ -9,7 +9,7 @@ import (
 )
 
 // deleteWaiting deletes the messages that a subscription has yet to deliver, or those of a rewind window: all, or those
-// before the time in the form.
+// before the time and of the group in the form.
 func (v *pageRequest) deleteWaiting(t *topicHead) error {
 	name, deletion := t.SubscriptionPath(), frontend.WaitingDeletion{CountOnly: true}
 	if text := v.formValue("until"); text != "" {
@@ -18,6 +18,13 @@ func (v *pageRequest) deleteWaiting(t *topicHead) error {
 			return v.localizedError("bad.moment")
 		}
 		deletion.Until = max(at.UnixMilli(), 1)
+	}
+	group := v.formValue("waitingGroup")
+	if group != "" {
+		if !api.ValidKey(group) {
+			return api.ErrGroupID
+		}
+		deletion.GroupID = &group
 	}
 	n, err := v.applyDeletion(name, &deletion)
 	if err != nil {
@@ -28,7 +35,17 @@ func (v *pageRequest) deleteWaiting(t *topicHead) error {
 	c := &confirmation{
 		Title: t.subscriptionTitle() + " · " + v.t("waiting.delete"), Button: v.t("waiting.delete"), Type: t.Sub.Name,
 		Says:    []string{v.t("waiting.confirm", n, until), v.t("waiting.shared")},
-		Command: t.command("delete-messages") + " --waiting" + formatFlags("until", until),
+		Command: t.command("delete-messages") + " --waiting" + formatFlags("group", group, "until", until),
+	}
+	if group != "" {
+		c.Says = append(c.Says, v.t("waiting.ofGroup", group))
+	}
+	if deletion.SkipsUnread {
+		c.Says = append(c.Says, v.t("waiting.skipsUnread"))
+		if !v.r.PostForm.Has("skipsUnread") { // a replay that has begun since the question needs a new one
+			v.r.PostForm.Del("confirm")
+		}
+		v.r.PostForm.Set("skipsUnread", "1")
 	}
 	if t.IsWindow() {
 		c.Title, c.Button, c.Type = t.Name+" · "+v.t("window.delete"), v.t("window.delete"), t.Name

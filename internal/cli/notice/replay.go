@@ -51,6 +51,7 @@ func ReplayWait(reason string) (text string, advice []string) {
 	case api.ReplayAwaitsBlockedGroups:
 		return reason + ": too many replayed messages wait for failed or earlier ones", []string{
 			"repair the endpoint for those messages, or cancel the replay; find them with: cmq subscription peek",
+			"to give up one group, run: cmq subscription delete-messages TOPIC NAME --waiting --group ID",
 		}
 	}
 	return output.OneLine(reason, output.MaxErrorChars), nil

@@ -285,10 +285,13 @@ func (b *Broker) Stuck(id api.ShardID, now int64) int64 {
 	return 0
 }
 
-// GroupView is queue.Shard.GroupView. The shard must exist.
-func (b *Broker) GroupView(id api.ShardID, now int64, state api.State, from *command.LaneSeq, back bool, groupID string) *View {
+// GroupView is queue.Shard.GroupView, for a peek with a GroupID. The shard must exist.
+func (b *Broker) GroupView(id api.ShardID, now int64, ask *api.Peek, from *command.LaneSeq) *View {
 	s := b.shards[id]
-	return s.GroupView(b.now(s, now), state, from, back, groupID)
+	// An outbox and a history have their groups in the main lane. So has a subscription that was ordered when they
+	// arrived; only the deletion of waiting messages pays for that search.
+	withMain := s.sub != nil && ask.State != api.StateFailed && (s.forwards() || s.isHistory(id) || ask.Remaining)
+	return s.GroupView(b.now(s, now), ask.State, from, ask.Back, *ask.GroupID, withMain)
 }
 
 // GroupScan is a listing of groups in progress.

@@ -67,8 +67,10 @@ func (b *Broker) replay(s *shard, id api.ShardID, c *api.Replay) *api.Error {
 	}
 	running := s.Replay() != nil && s.Replay().State == api.ReplayRunning
 	switch {
-	case c.Cancel && !running:
+	case (c.Cancel || c.Skips()) && !running:
 		return api.ErrNoReplay
+	case c.Skips():
+		return skipGroup(s, c.Skip)
 	case c.Cancel:
 		s.CancelReplay(b.progress(s))
 	case running:
@@ -78,6 +80,21 @@ func (b *Broker) replay(s *shard, id api.ShardID, c *api.Replay) *api.Error {
 	default:
 		b.startReplay(s, c.Start)
 	}
+	return nil
+}
+
+// skipGroup keeps the running replay from making further copies of a group. The copies that it has made stay.
+func skipGroup(s *shard, group api.SkippedGroup) *api.Error {
+	r := *s.Replay()
+	if !r.Reads() {
+		return nil
+	}
+	skipped, refusal := r.Skipped.With(group)
+	if refusal != nil {
+		return refusal
+	}
+	r.Skipped = skipped
+	s.SetReplay(r)
 	return nil
 }
 
@@ -143,6 +160,9 @@ func (b *Broker) applyReplayPage(s *shard, op *command.Op, c *api.ReplayPage, ou
 	if r := s.Replay(); !r.Reads() || r.Number != c.Number || r.Next != c.From || c.Next < c.From || c.Next > r.End {
 		return api.ErrNoReplay
 	}
+	if c.Skips != s.Replay().Skipped.Changes() {
+		return api.ErrNoReplay
+	}
 	r, history := b.progress(s), b.historyOf(s)
 	if r.ByGroup() { // before the copies arrive
 		s.MarkEarlier(&r, c)
@@ -178,11 +198,12 @@ func (b *Broker) applyReplayPage(s *shard, op *command.Op, c *api.ReplayPage, ou
 
 // ReplayPlan is what the leader must read to continue a replay.
 type ReplayPlan struct {
-	Page      api.ReplayPage    // with Number and From
+	Page      api.ReplayPage    // with Number, From and Skips
 	Positions []command.LaneSeq // of the history; none if all that was left has expired or was deleted
 	End       uint64
-	MaxCopies uint64 // the page ends when the filters have accepted so many messages
-	Version   uint64 // of the subscription's filters
+	MaxCopies uint64              // the page ends when the filters have accepted so many messages
+	Version   uint64              // of the subscription's filters
+	Skipped   queue.SkippedGroups // the page must have none of their messages
 }
 
 // PlanReplay returns the next page of a subscription's replay, with up to limit messages. ok is false if there is none,
@@ -200,8 +221,9 @@ func (b *Broker) PlanReplay(id api.ShardID, limit int, ahead uint64) (plan Repla
 		return plan, false
 	}
 	return ReplayPlan{
-		Page: api.ReplayPage{Number: r.Number, From: r.Next}, Positions: b.historyOf(s).NextPending(r.Next, r.End, limit),
-		End: r.End, MaxCopies: ahead, Version: s.version,
+		Page:      api.ReplayPage{Number: r.Number, From: r.Next, Skips: r.Skipped.Changes()},
+		Positions: b.historyOf(s).NextPending(r.Next, r.End, limit),
+		End:       r.End, MaxCopies: ahead, Version: s.version, Skipped: r.Skipped,
 	}, true
 }
 
@@ -257,6 +279,7 @@ func (b *Broker) ReplayStatus(id api.ShardID) *api.ReplayStatus {
 	status := &api.ReplayStatus{
 		State: r.State, From: time.UnixMilli(r.From), Began: time.UnixMilli(b.DisplayClockOf(id).At(r.Began)),
 		Total: int64(r.Read + r.Left + r.Missed), Remaining: int64(r.Left), Accepted: int64(r.Accepted), Missed: int64(r.Missed),
+		SkippedGroups: int64(r.Skipped.Len()),
 	}
 	if r.HistoryBegins != 0 {
 		status.HistoryBegins = time.UnixMilli(r.HistoryBegins + 999).Truncate(time.Second)

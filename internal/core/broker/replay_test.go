@@ -152,13 +152,16 @@ func (r *replayRig) nextPage(limit int) (apply func()) {
 	var messages []replayMessage
 	for _, at := range plan.Positions {
 		m := replayMessage{at.Seq, true}
-		messages = append(messages, m)
 		page.Next = at.Seq + 1
 		published := time.UnixMilli(start) // as in the bytes of level 8
 		if r.maxBlocked != (api.CopyCount{}) {
 			published = m.published()
 		}
-		page.Add(at.Seq, &api.Message{ID: api.MsgID(1 + at.Seq), Attributes: keysOf(m), Enqueued: published})
+		stored := &api.Message{ID: api.MsgID(1 + at.Seq), Attributes: keysOf(m), Enqueued: published}
+		if !plan.Skipped.Has(stored) {
+			messages = append(messages, m)
+			page.Add(at.Seq, stored)
+		}
 	}
 	r.describeCopies(&page)
 	return func() { r.do(replayer, &page, messages...) }
@@ -271,7 +274,7 @@ func TestReplayAgainstModel(t *testing.T) {
 		for range 60 {
 			few := rapid.IntRange(1, 3).Draw(rt, "few")
 			position := rapid.Uint64Range(0, r.published-1).Draw(rt, "position")
-			switch step := rapid.IntRange(0, 19).Draw(rt, "step"); {
+			switch step := rapid.IntRange(0, 20).Draw(rt, "step"); {
 			case step < 3:
 				r.publishSome(few)
 			case step < 7:
@@ -286,6 +289,8 @@ func TestReplayAgainstModel(t *testing.T) {
 				r.startAt(position)
 			case step == 18:
 				r.removeFromHistory(position, few == 1)
+			case step == 19 && r.maxBlocked != api.CopyCount{}:
+				r.skipGroup(fmt.Sprint(few-1), position+1)
 			case few == 1:
 				r.cancel()
 			}

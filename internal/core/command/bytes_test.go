@@ -156,6 +156,15 @@ func TestBytesOfReplaysByGroup(t *testing.T) {
 	golden.Bytes(t, "batch with the operations of a replay by group", version+featureReplayByGroup, batch)
 }
 
+func TestBytesOfSkippedGroups(t *testing.T) {
+	const level = api.SetLevel(api.FeatureSkippedGroups)
+	page := replayOps()[1].Call.(*api.ReplayPage)
+	page.Skips = 3
+	skip := &api.Replay{Skip: api.SkippedGroup{ID: "g", Until: 4}}
+	batch := encodeAt(level, Op{Shard: 1, Call: skip}, Op{Shard: 1, Call: page})
+	golden.Bytes(t, "batch with a replay that skips a group", version+level, batch)
+}
+
 // encodeSharedStage returns a batch with a StageShared of three messages.
 func encodeSharedStage(runs ...SharedRun) []byte {
 	b := NewBuilder()

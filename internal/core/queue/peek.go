@@ -107,11 +107,14 @@ func (s *Shard) View(now int64, state api.State, from *command.LaneSeq, back boo
 
 // GroupView is like View, but is restricted to the lanes that may have messages with this group id. Besides the group's own lanes,
 // these are all delayed lanes, and the main lane if the id is empty or the queue allows one message in flight: see hasGroupLane.
-func (s *Shard) GroupView(now int64, state api.State, from *command.LaneSeq, back bool, groupID string) *View {
+// withMain includes the main lane in any case.
+func (s *Shard) GroupView(
+	now int64, state api.State, from *command.LaneSeq, back bool, groupID string, withMain bool,
+) *View {
 	v := s.View(now, state, from, back)
 	own := s.lanesOfGroup(groupID)
 	v.only = append([]int64{}, own...)
-	if groupID == "" || s.attributes.Value().MaxInFlight == 1 {
+	if withMain || groupID == "" || s.attributes.Value().MaxInFlight == 1 {
 		v.only = append(v.only, 0)
 	}
 	v.lanes = slices.DeleteFunc(v.lanes, func(l lane) bool { return v.omits(l.id) })

@@ -35,6 +35,8 @@ type Replay struct {
 	MaxBlocked api.CopyCount // api.ReplayStart.MaxBlocked; if it is zero, so are the next two
 	First      int64         // api.ReplayPage.First; 0: there was no copy yet
 	EarlierEnd uint64        // the messages of the main lane below this position were published before First
+
+	Skipped SkippedGroups
 }
 
 // ByGroup reports whether the replay goes by group, as all do that began at level 9 or later.

@@ -11,6 +11,7 @@ import (
 //
 //	number, state, flags, from, began, reached, next, end - next, read, left, missed, accepted
 //	history begins                                                     only with the flag replayHistoryBegins
+//	changes, n, n × (group id, until)                                  only with the flag replaySkipsGroups
 //	max blocked messages and bytes, first, earlier end, n, n × link    only with the flag replayByGroup
 //
 //	link  lane - previous, held, was blocked, earlier end, bytes, largest
@@ -21,6 +22,7 @@ const (
 	replayOutbox        = 1 << iota
 	replayHistoryBegins // from level 9 on
 	replayByGroup       // from level 9 on
+	replaySkipsGroups   // from level 10 on
 	allReplayFlags      = 1<<iota - 1
 )
 
@@ -44,15 +46,44 @@ func (s *Shard) appendReplay(b []byte) []byte {
 	if r.ByGroup() {
 		flags |= replayByGroup
 	}
+	if r.Skipped.Len() > 0 {
+		flags |= replaySkipsGroups
+	}
 	b = appendNumbers(b, flags, uint64(r.From), uint64(r.Began), uint64(r.Reached), r.Next, r.End-r.Next)
 	b = appendNumbers(b, r.Read, r.Left, r.Missed, r.Accepted)
 	if r.HistoryBegins != 0 {
 		b = appendNumbers(b, uint64(r.HistoryBegins))
 	}
+	if r.Skipped.Len() > 0 {
+		b = r.Skipped.appendTo(b)
+	}
 	if !r.ByGroup() {
 		return b
 	}
 	return s.appendLinks(appendNumbers(b, r.MaxBlocked.Messages, r.MaxBlocked.Bytes, uint64(r.First), r.EarlierEnd))
+}
+
+func (s SkippedGroups) appendTo(b []byte) []byte {
+	b = appendNumbers(b, s.changes, uint64(len(s.list)))
+	for _, g := range s.list {
+		b = codec.Append(b, (*codec.Form).Text, &g.ID)
+		b = appendNumbers(b, uint64(g.Until))
+	}
+	return b
+}
+
+func readSkippedGroups(in *codec.Reader) (s SkippedGroups) {
+	s.changes = in.Uvarint()
+	for i := range in.Count(2) {
+		s.list = append(s.list, api.SkippedGroup{ID: in.Text(), Until: in.Int()})
+		if i > 0 && s.list[i].ID <= s.list[i-1].ID {
+			in.Fail()
+		}
+	}
+	if n := len(s.list); n == 0 || n > api.MaxSkippedGroups || s.changes < uint64(n) {
+		in.Fail()
+	}
+	return s
 }
 
 func appendBool(b []byte, v bool) []byte { return codec.Append(b, (*codec.Form).Bool, &v) }
@@ -83,6 +114,9 @@ func (s *Shard) readReplay(in *codec.Reader) {
 	s.replay = r
 	if flags&replayHistoryBegins != 0 {
 		r.HistoryBegins = in.Int()
+	}
+	if flags&replaySkipsGroups != 0 {
+		r.Skipped = readSkippedGroups(in)
 	}
 	if flags&replayByGroup != 0 {
 		r.MaxBlocked = api.CopyCount{Messages: in.Uvarint(), Bytes: in.Uvarint()}

@@ -8,7 +8,8 @@ import (
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
-var errWaitingFilter = api.ErrUnsupported("waitingMessages selects messages only by publishedBeforeMs; remove the other filters")
+var errWaitingFilter = api.ErrUnsupported(
+	"waitingMessages selects messages only by publishedBeforeMs and groupId; remove the other filters")
 
 // deleteWaiting is SetSubscriptionMessageState with the parameter waitingMessages.
 func (c *call) deleteWaiting(ctx context.Context, subscription frontend.Target, mode string) error {
@@ -19,6 +20,8 @@ func (c *call) deleteWaiting(ctx context.Context, subscription frontend.Target, 
 		return err
 	}
 	look, err := c.readPeek()
+	group := look.GroupID
+	look.GroupID = nil
 	switch {
 	case err != nil:
 		return err
@@ -27,7 +30,7 @@ func (c *call) deleteWaiting(ctx context.Context, subscription frontend.Target, 
 	case look.Searches() || look.Since != 0 || look.Until != 0:
 		return errWaitingFilter
 	}
-	deletion := frontend.WaitingDeletion{CountOnly: mode == "count", From: look.From}
+	deletion := frontend.WaitingDeletion{CountOnly: mode == "count", From: look.From, GroupID: group}
 	deletion.Until, err = c.integerOr("publishedBeforeMs", api.Range{Min: 1, Max: math.MaxInt64}, 0)
 	if err != nil {
 		return err
@@ -39,6 +42,9 @@ func (c *call) deleteWaiting(ctx context.Context, subscription frontend.Target, 
 	c.envelope(nil)
 	c.number("msgCount", n)
 	c.number("publishedBeforeMs", deletion.Until)
+	if deletion.SkipsUnread {
+		c.flag("skipsUnreadMessages", true)
+	}
 	if deletion.From != nil {
 		c.position("nextPosition", *deletion.From)
 	}

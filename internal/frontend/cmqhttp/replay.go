@@ -71,6 +71,9 @@ func (c *call) replayStatus(s *api.ReplayStatus) {
 	c.number("replayRemainingMsgNum", s.Remaining)
 	c.number("replayAcceptedMsgNum", s.Accepted)
 	c.number("replayMissedMsgNum", s.Missed)
+	if s.SkippedGroups > 0 {
+		c.number("replaySkippedGroupNum", s.SkippedGroups)
+	}
 }
 
 // historyStatus writes what the history of a topic has, if the topic has a rewind window.

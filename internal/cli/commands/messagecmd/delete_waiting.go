@@ -2,12 +2,14 @@ package messagecmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
@@ -20,47 +22,34 @@ import (
 type waitingView struct {
 	failedView
 	Until time.Time `json:"until"`
+	// SkipsUnread says that the deletion includes what a replay has not read yet, which Messages does not count.
+	SkipsUnread bool `json:"skipsUnread,omitempty"`
 }
 
 // deleteWaiting runs cmq subscription delete-messages --waiting.
 func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name string) error {
-	for _, flag := range slices.Concat(filterFlagNames, []string{"group", "no-group", "unwrap"}) {
-		if flag != "until" && cmd.Flags().Changed(flag) {
-			if name == client.TopicHistory {
-				return exit.Usagef("--%s cannot be used for %s, so nothing was done; "+
-					"find the messages with cmq subscription peek, "+
-					"and then run: cmq message delete %s/%[2]s ID...", flag, name, topic)
-			}
-			return exit.Usagef("--waiting selects messages only by --until, so --%s cannot be used; nothing was done", flag)
-		}
-	}
-	if err := r.parseFilters(cmd.Flags(), a); err != nil {
+	if err := r.parseWaitingFlags(cmd.Flags(), a, topic, name); err != nil {
 		return err
 	}
-	if r.until != "" && r.Until.IsZero() { // the SDK would read that as no limit
-		r.Until = time.Unix(0, 0)
-	}
-	messages, thing, confirmed := "waiting messages", "subscription", name
+	messages := "waiting messages"
 	if name == client.TopicHistory {
-		messages, thing, confirmed = "rewindable messages", "topic", topic
+		messages = "rewindable messages"
 	}
 	return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-		t, which := c.Topic(topic), client.WaitingOptions{Until: r.Until}
+		t, which := c.Topic(topic), client.WaitingOptions{Until: r.Until, GroupID: r.GroupID}
 		if r.dryRun || !r.yes {
-			found, err := t.DeleteWaiting(ctx, name, client.WaitingOptions{Until: r.Until, DryRun: true})
+			found, err := countWaiting(ctx, t, name, which)
 			if err != nil {
-				return explainWaitingRefusal(err, topic, name)
+				return err
 			}
 			noteSiblings(ctx, a, t, name)
 			if r.dryRun {
 				return showWaiting(a, messages+" that would be deleted", found, true)
 			}
-			what := fmt.Sprintf("delete %d %s, published before %s, from",
-				found.Messages, messages, formatCutoff(found))
-			if err := a.Confirm(ctx, thing, confirmed, what); err != nil {
+			which.Until = found.Until
+			if err := confirmWaiting(ctx, a, t, name, messages, which, found); err != nil {
 				return err
 			}
-			which.Until = found.Until
 		}
 		deleted, err := t.DeleteWaiting(ctx, name, which)
 		if err != nil {
@@ -76,8 +65,73 @@ func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name
 		if name == client.TopicHistory {
 			return nil
 		}
-		return checkNoDeadLettersStay(ctx, t, name, deleted.Until)
+		return checkNoDeadLettersStay(ctx, t, name, client.PeekOptions{Until: deleted.Until, GroupID: r.GroupID})
 	})
+}
+
+// parseWaitingFlags refuses the filters that a deletion of waiting messages lacks, and parses the others.
+func (r *failedRunner) parseWaitingFlags(f *pflag.FlagSet, a *app.App, topic, name string) error {
+	for _, flag := range slices.Concat(filterFlagNames, []string{"group", "no-group", "unwrap"}) {
+		switch {
+		case flag == "until" || !f.Changed(flag):
+		case name == client.TopicHistory:
+			return exit.Usagef("--%s cannot be used for %s, so nothing was done; "+
+				"find the messages with cmq subscription peek, "+
+				"and then run: cmq message delete %s/%[2]s ID...", flag, name, topic)
+		case flag != "group" && flag != "no-group":
+			return exit.Usagef("--waiting selects messages only by --until, --group and --no-group, "+
+				"so --%s cannot be used; nothing was done", flag)
+		}
+	}
+	if err := r.parseFilters(f, a); err != nil {
+		return err
+	}
+	if r.until != "" && r.Until.IsZero() { // the SDK would read that as no limit
+		r.Until = time.Unix(0, 0)
+	}
+	return r.parseGroup(f, a)
+}
+
+func countWaiting(
+	ctx context.Context, t *client.Topic, name string, which client.WaitingOptions,
+) (client.WaitingResult, error) {
+	which.DryRun = true
+	found, err := t.DeleteWaiting(ctx, name, which)
+	return found, explainWaitingRefusal(err, t.Name(), name)
+}
+
+// confirmWaiting asks whether to delete the messages that a dry run has found. It fails if a replay has begun while the
+// user was deciding, because the question has not named its unread part.
+func confirmWaiting(
+	ctx context.Context, a *app.App, t *client.Topic, name, messages string,
+	which client.WaitingOptions, found client.WaitingResult,
+) error {
+	thing, confirmed := "subscription", name
+	if name == client.TopicHistory {
+		thing, confirmed = "topic", t.Name()
+	}
+	switch {
+	case which.GroupID == nil:
+	case *which.GroupID == "":
+		messages += " without a group id"
+	default:
+		messages += " of the group " + *which.GroupID
+	}
+	if found.SkipsUnread {
+		messages += " and all of that group that the replay has not read yet"
+	}
+	what := fmt.Sprintf("delete %d %s, published before %s, from", found.Messages, messages, formatCutoff(found))
+	if err := a.Confirm(ctx, thing, confirmed, what); err != nil || which.GroupID == nil || found.SkipsUnread {
+		return err
+	}
+	now, err := countWaiting(ctx, t, name, which)
+	if err == nil && now.SkipsUnread {
+		return advice.Error{
+			Err:    errors.New("the subscription has begun a replay, so the command would now delete more"),
+			Advice: "nothing was deleted; run it again",
+		}
+	}
+	return err
 }
 
 // explainWaitingRefusal adds advice to an error of DeleteWaiting.
@@ -88,7 +142,8 @@ func explainWaitingRefusal(err error, topic, name string) error {
 	return advice.Error{
 		Err: err, Problem: "waiting messages cannot be deleted while the subscription replays",
 		Advice: fmt.Sprintf("wait until the replay has finished, or skip its rest with: "+
-			"cmq subscription rewind %s %s --cancel\nthen run this command again", topic, name),
+			"cmq subscription rewind %s %s --cancel\nthen run this command again; "+
+			"to give up only one group, add --group ID", topic, name),
 	}
 }
 
@@ -97,8 +152,12 @@ func formatCutoff(result client.WaitingResult) string {
 }
 
 func showWaiting(a *app.App, label string, result client.WaitingResult, dryRun bool) error {
-	view := waitingView{failedView{"deleted", result.Messages, dryRun}, result.Until.UTC()}
-	return a.Show(view, nil, [][]string{{label, fmt.Sprint(result.Messages)}, {"published before", formatCutoff(result)}})
+	view := waitingView{failedView{"deleted", result.Messages, dryRun}, result.Until.UTC(), result.SkipsUnread}
+	rows := [][]string{{label, fmt.Sprint(result.Messages)}, {"published before", formatCutoff(result)}}
+	if result.SkipsUnread {
+		rows = append(rows, []string{"also, not counted", "the part of the group that the replay has not read yet"})
+	}
+	return a.Show(view, nil, rows)
 }
 
 // maxSiblings limits the subscriptions that noteSiblings names.

@@ -202,7 +202,9 @@ func subscriptionDeleteMessages(a *app.App) *cobra.Command {
 	cmd := r.command(a, &cobra.Command{
 		Use: "delete-messages TOPIC NAME", Short: "delete failed or waiting messages of a subscription",
 		Long: "Deletes failed messages permanently. With --waiting, it deletes the messages that the subscription has yet to deliver instead:\n" +
-			"all that wait when the command begins, or those before --until. Other subscriptions keep their messages." +
+			"all that wait when the command begins, or only those before --until or of one --group.\n" +
+			"Other subscriptions keep their messages. During a replay, --waiting needs --group or --no-group, and\n" +
+			"also gives up the part of that group that the replay has not read yet." +
 			historyHelp + failedHelp,
 	})
 	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask for confirmation")

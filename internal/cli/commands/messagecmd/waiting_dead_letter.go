@@ -33,15 +33,15 @@ func warnIfWaiting(ctx context.Context, a *app.App, c *client.Client, source, id
 	}
 }
 
-// checkNoDeadLettersStay follows a deletion of the waiting messages before until. It fails if dead letters of that time
+// checkNoDeadLettersStay follows a deletion of the waiting messages that which selects. It fails if such dead letters
 // cannot leave the subscription, because they count as undelivered, and the deletion has spared them.
-func checkNoDeadLettersStay(ctx context.Context, t *client.Topic, name string, until time.Time) error {
-	if until.Unix() <= 0 { // a peek would read that as no limit
+func checkNoDeadLettersStay(ctx context.Context, t *client.Topic, name string, which client.PeekOptions) error {
+	if which.Until.Unix() <= 0 { // a peek would read that as no limit
 		return nil
 	}
 	for attempt := range backoff.Attempts(ctx, clock.Real(), 10*time.Millisecond, time.Second) {
 		// A subscription that delivers to a queue lists its dead letters as ready.
-		if !hasMessage(ctx, t, name, client.StateDead, until) && !hasMessage(ctx, t, name, client.StateReady, until) {
+		if !hasMessage(ctx, t, name, client.StateDead, which) && !hasMessage(ctx, t, name, client.StateReady, which) {
 			return nil
 		}
 		if attempt == transferChecks {
@@ -55,10 +55,12 @@ func checkNoDeadLettersStay(ctx context.Context, t *client.Topic, name string, u
 	return ctx.Err()
 }
 
-// hasMessage reports whether a peek finds a message in this state that was published before until. It returns false if
+// hasMessage reports whether a peek finds a message in this state that look selects. It returns false if
 // the peek fails, as for a key without that permission.
-func hasMessage(ctx context.Context, t *client.Topic, name, state string, until time.Time) bool {
-	look := client.PeekOptions{State: state, Until: until, Max: 1, MaxBody: 1}
+func hasMessage(ctx context.Context, t *client.Topic, name, state string, look client.PeekOptions) bool {
+	look.State = state
+	look.Max = 1
+	look.MaxBody = 1
 	for {
 		page, err := t.Peek(ctx, name, look)
 		if err != nil {

@@ -29,6 +29,8 @@ type replayView struct {
 	Remaining int64 `json:"remaining"`
 	Accepted  int64 `json:"accepted"`
 	Missed    int64 `json:"missed"`
+
+	SkippedGroups int64 `json:"skippedGroups,omitempty"`
 }
 
 // viewOfReplay returns nil if the subscription has had no replay.
@@ -66,6 +68,9 @@ func (v *replayView) rows() [][]string {
 	if v.Missed > 0 {
 		rows = append(rows, []string{"replay missed",
 			fmt.Sprintf("%d (expired before their delivery, or unreadable)", v.Missed)})
+	}
+	if v.SkippedGroups > 0 {
+		rows = append(rows, []string{"replay skipped groups", fmt.Sprint(v.SkippedGroups)})
 	}
 	if v.WaitsFor != "" {
 		reason, lines := notice.ReplayWait(v.WaitsFor)
