@@ -184,7 +184,8 @@ var adviceTable = []errorAdvice{
 	{err: api.ErrFilterTags, problem: "a subscription can have at most 5 tags",
 		advice: "create a second subscription, or give no tags to match every message"},
 	{err: api.ErrEndpoint, problem: "the server is not allowed to deliver to this address",
-		advice: "an operator can allow private address ranges with push.allow; or deliver through an agent in that network, with --agent NAME; " +
+		advice: "an operator can allow private address ranges and the nodes' own addresses with push.allow; " +
+			"or deliver through an agent in that network, with --agent NAME; " +
 			"for local development, cmq dev --any-aws-key allows private networks",
 		flags: "http function url"},
 	{err: api.ErrEndpointFormat, problem: "the subscription's endpoint is not valid",

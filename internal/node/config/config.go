@@ -214,7 +214,7 @@ type Trace struct {
 
 // Push says how messages are delivered to endpoints.
 type Push struct {
-	Allow []string `koanf:"allow" doc:"Address ranges (10.0.0.0/8, comma separated) that messages may be delivered to, in addition to public addresses. Other addresses are refused when the node connects. The cluster's own listeners are always refused."`
+	Allow []string `koanf:"allow" doc:"Address ranges (10.0.0.0/8, comma separated) that messages may be delivered to, in addition to public addresses that are not the nodes' own. Other addresses are refused when the node connects. The cluster's own listeners are always refused."`
 
 	HostConnections int `koanf:"host_connections" doc:"Maximum number of concurrent deliveries from this node to one host and port, over all subscriptions. Further deliveries wait. 0: no limit."`
 

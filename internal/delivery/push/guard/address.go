@@ -38,6 +38,15 @@ func (a Allowed) holds(ip netip.Addr) bool {
 	return slices.ContainsFunc(a, func(p netip.Prefix) bool { return p.Contains(ip) })
 }
 
+// settingWith returns the line of a configuration file that allows these ranges and one more address.
+func (a Allowed) settingWith(ip netip.Addr) string {
+	var quoted []string
+	for _, p := range a {
+		quoted = append(quoted, "'"+p.String()+"'")
+	}
+	return "push.allow: [" + strings.Join(append(quoted, "'"+ip.String()+"'"), ", ") + "]"
+}
+
 // special are the ranges outside the public Internet, according to the IANA registries. In IPv6 only 2000::/3 is allocated, so
 // ranges outside it are listed only to give them a name.
 var special = ranges(`

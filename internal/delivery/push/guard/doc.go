@@ -1,5 +1,6 @@
 // Package guard protects against server-side request forgery (SSRF). Every user who may subscribe chooses an address that the server
-// connects to. Without a guard, that could be the server's own ports, its neighbours or the metadata service of its cloud.
+// connects to. Without a guard, that could be a service on a node's machine, a neighbour or the metadata service
+// of its cloud.
 //
 //	endpoint ──► Endpoint: form of the URL ──► name ──► DNS ──► address ──► Guard.Control ──► connect
 //	                                                                          │

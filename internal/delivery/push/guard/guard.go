@@ -9,13 +9,16 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
 // ErrRefused means that the guard has blocked a connection. The details in the error are only for the operator and not for the
 // subscriber, because they show what a name resolves to in the server's network.
 var ErrRefused = errors.New("the address of the endpoint is not allowed")
 
-// Config determines which addresses a Guard allows. The zero value allows only public addresses.
+// Config determines which addresses a Guard allows. The zero value allows only public addresses that are not this
+// machine's.
 type Config struct {
 	Allow Allowed // in addition to public addresses
 	// Only refuses public addresses too, unless Allow has them.
@@ -24,6 +27,11 @@ type Config struct {
 	// listeners trust every client that can reach them. An unspecified address stands for all addresses of this machine.
 	// ClusterAddrs may be nil.
 	ClusterAddrs func() []netip.AddrPort
+	// NodeHosts returns the IP addresses and host names of the cluster's nodes. Like the addresses of this machine, they
+	// are refused on every port unless Allow has them. NodeHosts may be nil.
+	NodeHosts func() []string
+	// Clock decides when the names of NodeHosts are resolved again. If it is nil, the real clock is used.
+	Clock clock.Clock
 	// Resolver is for tests. If it is nil, the machine's resolver is used.
 	Resolver *net.Resolver
 	// Dial replaces the machine's network, for example with one in memory. Host names are not resolved then: they are refused.
@@ -31,10 +39,16 @@ type Config struct {
 }
 
 // Guard decides which addresses may be connected to. It is safe for concurrent use.
-type Guard struct{ cfg Config }
+type Guard struct {
+	cfg   Config
+	nodes resolvedNames
+}
 
 // New returns a Guard.
-func New(cfg Config) *Guard { return &Guard{cfg} }
+func New(cfg Config) *Guard {
+	cfg.Clock = clock.OrReal(cfg.Clock)
+	return &Guard{cfg: cfg}
+}
 
 // connectTimeout limits the time to connect, for all addresses of a name together.
 const connectTimeout = 10 * time.Second
@@ -74,10 +88,14 @@ func (g *Guard) Check(at netip.AddrPort) error {
 	}
 	rangeName := specialRangeName(ip)
 	switch {
-	case rangeName == "" && !g.cfg.Only:
-		return nil
-	case rangeName == "":
+	case rangeName != "":
+	case g.cfg.Only:
 		rangeName = "public"
+	case local(ip) || g.isNodeAddr(ip):
+		return fmt.Errorf("%w: %v is on the machine of a node; to allow it, give every node the setting %s",
+			ErrRefused, at, g.cfg.Allow.settingWith(ip))
+	default:
+		return nil
 	}
 	err := fmt.Errorf("%w: %v (%s); push.allow lists the allowed ranges", ErrRefused, at, rangeName)
 	if ip.Is4() && ip.IsPrivate() && !g.cfg.Only {
@@ -96,23 +114,6 @@ func (g *Guard) isClusterAddr(at netip.AddrPort) bool {
 			continue
 		}
 		if ip := o.Addr().Unmap(); ip == at.Addr() || ip.IsUnspecified() && local(at.Addr()) {
-			return true
-		}
-	}
-	return false
-}
-
-// local reports whether the address is one of this machine's.
-func local(ip netip.Addr) bool {
-	if ip.IsLoopback() || ip.IsUnspecified() {
-		return true
-	}
-	all, err := net.InterfaceAddrs()
-	if err != nil {
-		return true // unknown, so refusing is the safe choice
-	}
-	for _, a := range all {
-		if n, ok := a.(*net.IPNet); ok && n.IP.Equal(ip.AsSlice()) {
 			return true
 		}
 	}

@@ -130,7 +130,9 @@ func (p *Service) NewAccountClient() (*web.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return web.NewClient(guard.New(guard.Config{Allow: allow, ClusterAddrs: p.OwnAddresses, Dial: p.cfg.Dial}), 0), nil
+	return web.NewClient(guard.New(guard.Config{
+		Allow: allow, ClusterAddrs: p.OwnAddresses, NodeHosts: p.nodeHosts, Clock: p.cfg.Clock, Dial: p.cfg.Dial,
+	}), 0), nil
 }
 
 // createDispatcher creates the dispatcher and the clients that deliver messages to endpoints.
@@ -225,16 +227,31 @@ func (p *Service) OwnAddresses() (all []netip.AddrPort) {
 			all = append(all, a.AddrPort())
 		}
 	}
-	table := p.cfg.Meta.Table()
-	sites := table.Sites()
-	named := slices.Concat(sites.Other.HTTP, sites.Other.TCP, sites.Other.Addrs)
-	for _, o := range table.Nodes() {
-		named = append(named, o.HTTP, o.TCP, o.Peer, o.Admin, sites.Addrs[o.ID])
-	}
-	for _, s := range named {
+	for _, s := range p.advertisedAddresses() {
 		if a, err := netip.ParseAddrPort(s); err == nil {
 			all = append(all, a)
 		}
+	}
+	return all
+}
+
+// nodeHosts implements guard.Config.NodeHosts.
+func (p *Service) nodeHosts() (hosts []string) {
+	for _, address := range p.advertisedAddresses() {
+		if host, _, err := net.SplitHostPort(address); err == nil && host != "" {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
+}
+
+// advertisedAddresses returns HOST:PORT of each listener of the nodes of both sites. Entries may be empty.
+func (p *Service) advertisedAddresses() []string {
+	table := p.cfg.Meta.Table()
+	sites := table.Sites()
+	all := slices.Concat(sites.Other.HTTP, sites.Other.TCP, sites.Other.Addrs)
+	for _, o := range table.Nodes() {
+		all = append(all, o.HTTP, o.TCP, o.Peer, o.Admin, sites.Addrs[o.ID])
 	}
 	return all
 }
