@@ -143,6 +143,7 @@ func StartNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 		TestServer: node.TestServer{AnyAWSKey: o.AnyAWSKey, TCPNeedsKey: o.TCPNeedsKey, KeyOpensConsole: o.KeyOpensConsole},
 
 		AvoidSecondCluster: o.Cluster == nil, // cmq dev knows all its nodes
+		KMSNeedsStorageKey: o.Cluster == nil, // cmq dev accepts the definitions that are written for production
 
 		NextStart: o.NextStart,
 		SharedSettings: func(peerTLS string) []drift.Setting {

@@ -24,6 +24,9 @@ type Backend struct {
 
 	// FailedBacklog tells Advise about the failed messages of an account. It must be set like AWS, and may be nil.
 	FailedBacklog func(account string) api.FailedBacklog
+	// Encrypts reports whether the cluster encrypts its files; see checkKMSKey. It must be set like AWS. If it is nil,
+	// as on a server for development, every KmsMasterKeyId is accepted.
+	Encrypts func(ctx context.Context) bool
 }
 
 // NewBackend wraps u with authorization checks.
@@ -102,6 +105,9 @@ func (b *Backend) CreateQueue(ctx context.Context, t Target, settings api.QueueS
 	if err := b.checkQueueDestinations(&t, &settings); err != nil {
 		return 0, err
 	}
+	if err := b.checkKMSKey(ctx, &t, settings.SQS.Stored); err != nil {
+		return 0, err
+	}
 	settings.KeepDeduplication(t.name, true)
 	return b.unguardedFor(&t).CreateQueue(t.caller.withActor(ctx), t.owner, t.name, settings)
 }
@@ -159,6 +165,9 @@ func (b *Backend) QueueAttributes(ctx context.Context, t Target) (*api.Queue, ap
 
 func (b *Backend) SetQueueAttributes(ctx context.Context, t Target, settings api.QueueSettings) (*api.Queue, error) {
 	if err := b.checkQueueDestinations(&t, &settings); err != nil {
+		return nil, err
+	}
+	if err := b.checkKMSKey(ctx, &t, settings.SQS.Stored); err != nil {
 		return nil, err
 	}
 	settings.KeepDeduplication(t.name, false)
@@ -262,6 +271,9 @@ func (b *Backend) QueueRoute(ctx context.Context, t Target) ([]string, error) {
 func (b *Backend) Endpoints() (http, tcp []string) { return b.unguarded.Endpoints() }
 
 func (b *Backend) CreateTopic(ctx context.Context, t Target, settings api.TopicSettings) (api.TopicID, error) {
+	if err := b.checkKMSKey(ctx, &t, settings.SNS.Stored); err != nil {
+		return 0, err
+	}
 	return b.unguardedFor(&t).CreateTopic(t.caller.withActor(ctx), t.owner, t.name, settings)
 }
 
@@ -299,6 +311,9 @@ func (b *Backend) TopicAttributes(ctx context.Context, t Target) (topic *api.Top
 }
 
 func (b *Backend) SetTopicAttributes(ctx context.Context, t Target, settings api.TopicSettings) error {
+	if err := b.checkKMSKey(ctx, &t, settings.SNS.Stored); err != nil {
+		return err
+	}
 	return b.changeTags(ctx, &t, settings.SNS.Tags, func(tags *api.MapChange) error {
 		settings.SNS.Tags = tags
 		return b.unguardedFor(&t).SetTopicAttributes(t.caller.withActor(ctx), t.owner, t.name, settings)

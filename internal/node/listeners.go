@@ -37,6 +37,9 @@ func (n *Node) startFrontends() {
 	backend.RefusalLog = frontend.NewRefusalLog(n.clock, n.log)
 	backend.FailedBacklog = n.router.FailedBacklog
 	backend.CheckURL = n.push.CheckEndpoint
+	if n.opt.KMSNeedsStorageKey {
+		backend.Encrypts = n.clusterEncrypts
+	}
 	pages := n.newConsole(backend)
 	n.httpServer = cmqhttp.New(cmqhttp.Config{
 		Pages: pages, PagesPath: n.opt.Console, Admin: http.HandlerFunc(n.serveAdminForAccounts), AdminPath: adminapi.ClientPrefix + "/",

@@ -37,6 +37,8 @@ type Options struct {
 	Join    bool       // never bootstrap a cluster; wait for an existing one
 	// AvoidSecondCluster makes the node listen for members of an existing cluster before it creates a new one; see package membership.
 	AvoidSecondCluster bool
+	// KMSNeedsStorageKey makes the node refuse a new KmsMasterKeyId unless the cluster encrypts its files.
+	KMSNeedsStorageKey bool
 	// Finalize raises the feature level automatically when all nodes support a newer one. A single-node cluster always does that.
 	Finalize bool
 	// Replicas is the replication factor of a new cluster; 0 means api.DefaultReplicas.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -52,7 +53,9 @@ func TestClients(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			prefix := row.install(t) // before t.Parallel, because two rows must not install at the same time
 			t.Parallel()
-			c := startCluster(t, binary)
+			// The rows for SQS's standard queues set KmsMasterKeyId, which a server without a storage key refuses.
+			encrypt := slices.Contains([]string{"opentofu", "boto3", "debian-boto3"}, row.name)
+			c := cluster.Start(t, cluster.Options{Binary: binary, Config: clusterConfig, Encrypt: encrypt})
 			row.test(t, c, newShell(t, c.Nodes[0].HTTP, prefix), prefix)
 		})
 	}

@@ -38,8 +38,10 @@ func build(t *testing.T) string {
 	return binary
 }
 
+const clusterConfig = "storage: {segment_bytes: 4MiB}"
+
 func startCluster(t *testing.T, binary string) *cluster.Cluster {
-	return cluster.Start(t, cluster.Options{Binary: binary, Config: "storage: {segment_bytes: 4MiB}"})
+	return cluster.Start(t, cluster.Options{Binary: binary, Config: clusterConfig})
 }
 
 // shell runs the commands of a user in a temporary directory. The commands inherit no environment variables and have their own home directory,

@@ -76,11 +76,18 @@ func (f *features) addQueueAttributes(queue string, wanted ...string) {
 	f.add(awsQuery("sqs GetQueueAttributes", "QueueUrl", queue, "AttributeName.1", "All"), wanted...)
 }
 
+// withoutKMSKey removes the attribute that a server without a storage key refuses. The data of release 0.9.0 has it.
+func withoutKMSKey(attributes awsclient.Attributes) awsclient.Attributes {
+	delete(attributes, "KmsMasterKeyId")
+	return attributes
+}
+
 // standardQueue leaves a queue that has all attributes, with a locked, an available and a delayed message.
 func (f *features) standardQueue() {
 	queue, dead := f.name("orders"), f.name("dead")
 	f.aws("sqs CreateQueue", "QueueName", dead)
-	f.aws("sqs CreateQueue", awsclient.QueueAttributes(dead).ForSQS("QueueName", queue, "Tag.1.Key", "team", "Tag.1.Value", "payments")...)
+	attributes := withoutKMSKey(awsclient.QueueAttributes(dead))
+	f.aws("sqs CreateQueue", attributes.ForSQS("QueueName", queue, "Tag.1.Key", "team", "Tag.1.Value", "payments")...)
 	f.aws("sqs AddPermission", "QueueUrl", queue, "Label", "partner", "AWSAccountId.1", "000000000002", "ActionName.1", "SendMessage")
 	send := func(body, delay string) {
 		const trace = "MessageSystemAttribute.1."
@@ -92,7 +99,7 @@ func (f *features) standardQueue() {
 	send("available", "0")
 	send("delayed", "900")
 
-	f.addQueueAttributes(queue, "alias/queues", "partner", `Delayed":"1"`, `NotVisible":"1"`)
+	f.addQueueAttributes(queue, "partner", `Delayed":"1"`, `NotVisible":"1"`)
 	f.add(awsQuery("sqs ListQueueTags", "QueueUrl", queue), "payments")
 	f.add(awsQuery("sqs ListDeadLetterSourceQueues", "QueueUrl", dead), queue)
 	f.add(query{Action: "PeekMessage", Params: params("queueName", queue)}, "Number.cents", "AP8Q")
@@ -168,7 +175,8 @@ func (f *features) subscribeSNS(topic, protocol, endpoint string, attributes aws
 // so the message must arrive with the same signature as the release gives it.
 func (f *features) signedEnvelope() (topicName, queue string) {
 	topicName, queue = f.name("events"), f.name("envelopes")
-	list := awsclient.TopicAttributes().ForSNS("Name", topicName, "Tags.member.1.Key", "team", "Tags.member.1.Value", "payments")
+	attributes := withoutKMSKey(awsclient.TopicAttributes())
+	list := attributes.ForSNS("Name", topicName, "Tags.member.1.Key", "team", "Tags.member.1.Value", "payments")
 	topic := f.aws("sns CreateTopic", list...)["TopicArn"]
 	f.aws("sqs CreateQueue", "QueueName", queue)
 	filter := awsclient.Attributes{"FilterPolicy": `{"kind":[{"prefix":"paid"}],"amount":[{"numeric":[">",1000]}]}`}
@@ -182,7 +190,7 @@ func (f *features) signedEnvelope() (topicName, queue string) {
 	}
 	f.aws("sns Publish", publish("paid", "MessageStructure", "json", "Message", `{"default":"for others","sqs":"for queues"}`)...)
 
-	f.add(awsQuery("sns GetTopicAttributes", "TopicArn", topic), "alias/topics", "geometric")
+	f.add(awsQuery("sns GetTopicAttributes", "TopicArn", topic), "geometric")
 	f.add(awsQuery("sns ListTagsForResource", "ResourceArn", topic), "payments")
 	f.add(awsQuery("sns Subscribe", "TopicArn", topic, "Protocol", "sqs", "Endpoint", awsclient.ARN("sqs", queue)), arn) // finds the subscription
 	f.use(query{Action: "SetSubscriptionAttributes", Params: params("topicName", topicName, "subscriptionName", name, "paused", "0")}, `"code":0`)

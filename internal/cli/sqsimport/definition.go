@@ -144,7 +144,6 @@ func (p *Plan) translate(k *kind, arn string, source map[string]string) (definit
 	}
 	if d.attributes["KmsMasterKeyId"] != "" {
 		delete(d.attributes, "SqsManagedSseEnabled") // a request may name only one kind of encryption
-		d.notef("KmsMasterKeyId has no effect by itself; to encrypt messages, give every node storage.key_file or storage.key_command")
 	}
 	if others := otherUsers(source[policyAttribute], prefix); len(others) > 0 {
 		d.notef("its Policy names %s, whose requests still go to the source", strings.Join(others, ", "))
@@ -312,12 +311,24 @@ func isPartOf(part, whole any) bool {
 	return true
 }
 
-// create calls request with the attributes and tags. If cmq refuses them, it tries again without the attributes that have no effect, and
-// then without the tags too.
+// create calls request with the attributes and tags. If cmq refuses them, it tries again without the KMS key,
+// which a cluster without storage keys refuses. Then it omits all attributes that have no effect, and then the tags.
 func (d *definition) create(request func(attributes, tags map[string]string) error) error {
 	refusal := request(d.attributes, d.tags)
 	if !sqsclient.MayConcernAttribute(refusal) {
 		return refusal
+	}
+	if d.attributes["KmsMasterKeyId"] != "" {
+		withoutKey := maps.Clone(d.attributes)
+		delete(withoutKey, "KmsMasterKeyId")
+		delete(withoutKey, "KmsDataKeyReusePeriodSeconds")
+		err := request(withoutKey, d.tags)
+		if err == nil {
+			d.notef("it was created without KmsMasterKeyId, because of: %v", refusal)
+		}
+		if !sqsclient.MayConcernAttribute(err) {
+			return err
+		}
 	}
 	needed := maps.Clone(d.attributes)
 	var omitted []string

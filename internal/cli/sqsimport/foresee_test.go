@@ -110,3 +110,16 @@ func TestAttributesWithoutEffectSkipNoQueue(t *testing.T) {
 		require.Contains(r, left["tag"], "without Tags")
 	})
 }
+
+func TestRefusedKMSKeyIsTheOnlyAttributeLeftBehind(t *testing.T) {
+	withRig(t, func(r *rig) {
+		const policy = `{"Effect":"Allow"}`
+		r.fill("q", map[string]string{
+			"KmsMasterKeyId": "refused", "KmsDataKeyReusePeriodSeconds": "60", "Policy": policy,
+		}, 1)
+		require.Empty(r, r.run()["q"].Error)
+		require.Equal(r, policy, r.to.queues["q"].attributes["Policy"])
+		require.NotContains(r, r.to.queues["q"].attributes, "KmsDataKeyReusePeriodSeconds")
+		require.Contains(r, r.leftBehind()["q"], "created without KmsMasterKeyId, because")
+	})
+}

@@ -2,8 +2,10 @@ package sqs
 
 import (
 	"context"
+	"errors"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 )
 
@@ -21,4 +23,12 @@ func (c call) withDefaultEncryption(ctx context.Context, given *api.MapChange) *
 	}
 	values[managedSSEAttribute] = "true"
 	return awscall.ChangeOfAttributes(values)
+}
+
+// asAttributeError gives a refused KmsMasterKeyId the code of a Policy that cmq cannot enforce.
+func asAttributeError(err error) error {
+	if refusal, _ := errors.AsType[*api.Error](err); refusal == frontend.ErrNoStorageKey {
+		return invalidAttributeValue.With("%s.", refusal.Text)
+	}
+	return err
 }

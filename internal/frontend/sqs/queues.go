@@ -86,7 +86,7 @@ func (c call) createQueue(ctx context.Context, in *createQueueInput) error {
 		err = change.conflictWith(existing, in.QueueName)
 	}
 	c.Result = &urlResult{c.url(c.ownAddress(in.QueueName))}
-	return err
+	return asAttributeError(err)
 }
 
 type getQueueURLInput struct {
@@ -254,7 +254,7 @@ func (c call) setQueueAttributes(ctx context.Context, in *setAttributesInput) er
 	}
 	if change.QueueSettings != (api.QueueSettings{}) {
 		if _, err := c.Backend().SetQueueAttributes(ctx, q.target, change.QueueSettings); err != nil {
-			return err
+			return asAttributeError(err)
 		}
 	}
 	if !change.removeRedrivePolicy {
