@@ -21,8 +21,39 @@ func MaskURL(address string) string {
 // HasCredentials reports whether a URL contains anything that MaskURL would replace.
 func HasCredentials(address string) bool { return MaskURL(address) != address }
 
-// IsMasked reports whether a URL has Mask in the place of a credential.
-func IsMasked(address string) (masked bool) {
+// HidePath is MaskURL for a reader who may see only the scheme and the host, because the path or the query of a webhook
+// is often its only credential. If the URL has either, the result is SCHEME://***@HOST/***. The masked user makes nodes
+// and commands of release 0.9.0 refuse to store the result as a URL.
+func HidePath(address string) string {
+	scheme, host, rest := splitURL(address)
+	if rest == "" || rest == "/" {
+		return MaskURL(address)
+	}
+	return scheme + "://" + Mask + "@" + host + "/" + Mask
+}
+
+// HasHiddenPath reports whether a URL has Mask in the place of its path and query.
+func HasHiddenPath(address string) bool {
+	_, _, rest := splitURL(address)
+	return rest == "/"+Mask
+}
+
+// splitURL returns the scheme, the host with its port, and all that follows. They are empty if the text is no URL.
+func splitURL(address string) (scheme, host, rest string) {
+	scheme, authority, isURL := strings.Cut(address, "://")
+	if !isURL {
+		return "", "", ""
+	}
+	if end := strings.IndexAny(authority, "/?#"); end >= 0 {
+		rest = authority[end:]
+		authority = authority[:end]
+	}
+	return scheme, authority[strings.LastIndexByte(authority, '@')+1:], rest
+}
+
+// IsMasked reports whether a URL has Mask in the place of a credential, or of its path.
+func IsMasked(address string) bool {
+	masked := HasHiddenPath(address)
 	replaceCredentials(address, func(credential string) string {
 		masked = masked || credential == Mask
 		return credential

@@ -25,3 +25,22 @@ func TestMaskURL(t *testing.T) {
 		require.False(t, IsMasked(address), name)
 	}
 }
+
+func TestHidePath(t *testing.T) {
+	for address, want := range map[string]string{
+		"https://example.com/services/T1/secret":  "https://***@example.com/***",
+		"http://shop:word@[::1]:81/a@b?c=d":       "http://***@[::1]:81/***",
+		"https://example.com?secret":              "https://***@example.com/***",
+		"https://example.com/?to=a@other.example": "https://***@example.com/***",
+		"https://example.com/":                    "https://example.com/",
+		"https://shop:word@example.com":           "https://***@example.com",
+		"orders":                                  "orders",
+	} {
+		require.Equal(t, want, HidePath(address))
+		require.Equal(t, want, HidePath(want))
+		require.Equal(t, want != address, IsMasked(want), address)
+		require.False(t, HasHiddenPath(address), address)
+		require.False(t, HasCredentials(want), address)
+	}
+	require.True(t, IsMasked("https://example.com/***"), "the audit log has this form")
+}

@@ -291,6 +291,9 @@ func (b *Backend) TopicLoads(ctx context.Context, t Target, topics []*api.Topic)
 		if !b.isAllowed(t.caller, GetTopicAttributes, topics[i].Name, "") {
 			loads[i] = api.TopicLoad{}
 		}
+		if account := t.caller.Principal.Account(); topics[i].Owner != account {
+			b.hideOthersLoads(account, &loads[i])
+		}
 	}
 	return loads, err
 }
@@ -352,8 +355,10 @@ func (b *Backend) TopicRoute(ctx context.Context, t Target) ([]string, error) {
 }
 
 func (b *Backend) Subscribe(ctx context.Context, t Target, settings api.SubscriptionSettings) (api.SubscriptionID, error) {
-	if t.isForeign() && (settings.Protocol == nil || *settings.Protocol != api.ProtocolQueue) {
-		return 0, errOnlyOwnQueues
+	if t.isForeign() {
+		if err := b.checkSharedSubscribe(ctx, &t, &settings); err != nil {
+			return 0, err
+		}
 	}
 	if err := b.checkSubscriptionDestinations(&t, &settings); err != nil {
 		return 0, err
@@ -440,7 +445,8 @@ func (b *Backend) ClearFilterTags(ctx context.Context, t Target) error {
 }
 
 func (b *Backend) TestSubscription(ctx context.Context, t Target, body []byte) (*api.DeliveryTestResult, error) {
-	return b.unguardedFor(&t).TestSubscription(ctx, t.owner, t.name, t.subscription, body)
+	result, err := b.unguardedFor(&t).TestSubscription(ctx, t.owner, t.name, t.subscription, body)
+	return b.redactTest(&t, result), err
 }
 
 func (b *Backend) Unsubscribe(ctx context.Context, t Target) error {

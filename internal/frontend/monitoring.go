@@ -23,8 +23,10 @@ type Monitoring interface {
 func (b *Backend) History(ctx context.Context, t Target, q api.HistoryQuery) (*api.History, error) {
 	subject, missing := api.Subject{Scope: api.ScopeQueue, Account: t.owner, Name: t.name}, api.ErrQueueNotExist
 	switch {
-	case t.subscription != "":
-		subject.Scope, subject.Name, missing = api.ScopeSubscription, t.name+"/"+t.subscription, api.ErrSubscriptionNotExist
+	case t.subscription != "": // under the caller's name of a shared topic, only the caller's subscriptions are found
+		account := t.caller.Principal.Account()
+		subject = api.Subject{Scope: api.ScopeSubscription, Account: account, Name: t.localName + "/" + t.subscription}
+		missing = api.ErrSubscriptionNotExist
 	case t.name == "":
 		if err := b.checkAllQueuesVisible(ctx, &t); err != nil {
 			return nil, err

@@ -102,8 +102,28 @@ func (g *Guard) redactTopic(t *Target, topic *api.Topic) *api.Topic {
 	return topic
 }
 
+// canSeePath reports whether a response may have the path and the query of the URL of a subscription of the target's
+// topic. Whoever knows them can often post to the endpoint.
+func (g *Guard) canSeePath(t *Target, subscription string) bool {
+	return g.isAllowed(t.caller, Subscribe, t.localName, subscription) ||
+		g.isAllowed(t.caller, SetSubscriptionAttributes, t.localName, subscription)
+}
+
+// requestLine matches the first line of an HTTP request with a path or a query, in api.DeliveryTestResult.Sent.
+var requestLine = regexp.MustCompile(`\APOST /\S+ HTTP/1\.1\n`)
+
+// redactTest hides the path in the result of a test delivery, which may be nil.
+func (g *Guard) redactTest(t *Target, result *api.DeliveryTestResult) *api.DeliveryTestResult {
+	if result == nil || g.canSeePath(t, t.subscription) {
+		return result
+	}
+	result = new(*result)
+	result.Sent = requestLine.ReplaceAllLiteralString(result.Sent, "POST /"+api.Mask+" HTTP/1.1\n")
+	return result
+}
+
 // redactSubscription masks the credentials of a subscription; the result shows only which secrets are set. If another account
-// has created it, it removes its destinations; the topic's account still sees the queue.
+// has created it, it removes its dead-letter queue. The subscription must not be hidden; see Target.isHidden.
 // The secret UUID is removed unless the caller may unsubscribe anyway.
 func (g *Guard) redactSubscription(t *Target, s *api.Subscription) *api.Subscription {
 	if s == nil {
@@ -119,11 +139,10 @@ func (g *Guard) redactSubscription(t *Target, s *api.Subscription) *api.Subscrip
 		}
 	case s.Account() != account && !t.isForeign(): // the ARN has the subscriber's name of the topic
 		s.SNS.SNSIdentity, s.SNS.Stored, s.Push.DeadLetterName = api.SNSIdentity{}, "", ""
-	case t.isForeign():
-		s.Endpoint, s.Push.DeadLetterName, s.Push.Agent, s.Push.Headers = "", "", "", ""
-		s.SNS.SNSIdentity, s.SNS.Stored = api.SNSIdentity{}, ""
 	case s.Protocol == api.ProtocolQueue && !g.canSeeQueueName(t, s.Endpoint):
 		s.Endpoint = api.Mask // the queue need not exist, so there may be no id
+	case s.Protocol.SupportsAgents() && !g.canSeePath(t, s.Name):
+		s.Endpoint = api.HidePath(s.Endpoint)
 	default:
 		s.Endpoint = api.MaskURL(s.Endpoint)
 	}

@@ -3,11 +3,14 @@
 package cli_test
 
 import (
+	"encoding/json"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/cli/commands/servercmd"
 	"github.com/opencmq/cmq/internal/cli/exit"
 )
 
@@ -39,4 +42,42 @@ func TestDefinitionsWithCredentialsInAURL(t *testing.T) {
 	require.Contains(t, errs, "write the real credential there")
 	_, errs = run(strings.NewReplacer("hook", "bad", "https", "ftp").Replace(file), "apply", exit.Usage)
 	require.Contains(t, errs, "ftp://***@example.com")
+}
+
+func TestDefinitionsWithAHiddenPath(t *testing.T) {
+	t.Parallel()
+	withDev(t, filepath.Join(t.TempDir(), "d"), func(p servercmd.NodeAddrs, _ *devRun) {
+		run := func(line, input string, want int) string {
+			code, output := runLine(line, input)
+			require.Equal(t, want, code, "%s\n%s", line, output)
+			return output
+		}
+		keyOf := func(preset string) string {
+			admin := " --admin " + p.Admin
+			run("user create "+preset+admin, "", exit.OK)
+			run("user grant "+preset+" "+preset+admin, "", exit.OK)
+			var key printedKey
+			require.NoError(t, json.Unmarshal([]byte(run("key create "+preset+" -o json"+admin, "", exit.OK)), &key))
+			return " --endpoint http://" + p.HTTP + " --secret-id " + key.SecretID + " --secret-key " + key.SecretKey
+		}
+		manager, viewer := keyOf("manager"), keyOf("viewer")
+		const file = `topics: {news: {subscriptions: {
+  hook: {http: "http://127.0.0.1:8/marker", rate: 1},
+  envelopes: {http: "http://127.0.0.1:8/marker2", format: sns, confirmation: confirmed}}}}`
+		run("apply -f -"+manager, file, exit.OK)
+		require.Contains(t, run("diff -f -"+viewer, file, exit.OK), "could not be compared, because only a key")
+
+		exported := run("export"+viewer, "", exit.OK)
+		require.NotContains(t, exported, "marker")
+		require.Contains(t, exported, "# the paths of 2 URL(s) are hidden")
+		require.Contains(t, run("diff -f -"+manager, exported, exit.OK), "could not be compared, because the file")
+		changed := run("apply -f -"+manager, strings.Replace(exported, "rate: 1", "rate: 2", 1), exit.OK)
+		require.Contains(t, changed, "changed subscription news hook: rate 2 (was 1)\n")
+		require.Contains(t, run("subscription show news hook"+manager, "", exit.OK), "http://127.0.0.1:8/marker")
+
+		for old, edited := range map[string]string{":8/": ":18/", "hook:": "copy:", "envelopes:": "copy:"} {
+			refusal := run("apply -f -"+manager, strings.ReplaceAll(exported, old, edited), exit.Usage)
+			require.Contains(t, refusal, "write the whole URL there", edited)
+		}
+	})
 }

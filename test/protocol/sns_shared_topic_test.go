@@ -41,16 +41,19 @@ func TestOtherAccountsSubscribeTheirQueuesToASharedTopic(t *testing.T) {
 		require.Equal(t, own, owner.listedARN())
 		require.Subset(t, a.subscription(ofA), map[string]string{"Owner": a.key.Account, "Endpoint": queuesA + "q"})
 		seen := a.ok("ListSubscriptionsByTopic", "TopicArn", topicsA+"bus")
-		require.Len(t, seen.Result.Subscriptions, 2)
+		require.Len(t, seen.Result.Subscriptions, 1)
 		require.NotContains(t, seen.Text, b.key.Account)
 		require.NotContains(t, seen.Text, queues)
 
 		a.fails(denied, "Publish", "TopicArn", topicsA+"bus", "Message", "m")
 		a.fails(denied, "Subscribe", to(topicsA+"bus", "http", a.hook)...)
 		a.fails(badParameter, "Subscribe", to(topicsA+"bus", "sqs", queues+"q")...)
-		a.fails(denied, "Unsubscribe", "SubscriptionArn", topicsA+"bus"+own[len(topicT):])
-		a.fails(denied, "SetSubscriptionAttributes", setting(topicsA+"bus"+own[len(topicT):], "FilterPolicy", `{"n":[1]}`)...)
+		ofOwner := topicsA + "bus" + own[len(topicT):]
+		a.fails(absent, "GetSubscriptionAttributes", "SubscriptionArn", ofOwner)
+		a.fails(absent, "SetSubscriptionAttributes", setting(ofOwner, "FilterPolicy", `{"n":[1]}`)...)
 		a.fails(absent, "GetSubscriptionAttributes", "SubscriptionArn", topicsA+strings.TrimPrefix(ofB, topicsB))
+		a.ok("Unsubscribe", "SubscriptionArn", ofOwner) // as for any unknown subscription
+		owner.subscription(own)
 		a.ok("SetSubscriptionAttributes", setting(ofA, "RawMessageDelivery", "false")...)
 
 		for _, s := range owner.ok("ListSubscriptionsByTopic", "TopicArn", topicT).Result.Subscriptions {

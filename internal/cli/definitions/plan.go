@@ -442,7 +442,7 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 			s.blocker = "its topic filters by keys, so it needs a key; key: '#' matches every message"
 		}
 		if api.IsMasked(d.settings.Endpoint) {
-			s.blocker = maskedURLRule
+			s.blocker = maskedURLRule(d.settings.Endpoint)
 		}
 		p.setDeadLetter(s, change.settings.Push.DeadLetter, want, current)
 		s.changes = differences(change.list(), nil)
@@ -505,9 +505,12 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 }
 
 // subscribedBySNS returns the topic's subscription that SNS clients take for d, or nil. They know a subscription by its endpoint, and each
-// cluster gives it another name.
+// cluster gives it another name. A URL with a hidden path identifies none, because one host may have many.
 func (t *topicDefinition) subscribedBySNS(d *subscriptionDefinition) *subscriptionDefinition {
 	for _, old := range sortedByName(t.subscriptions) {
+		if api.HasHiddenPath(d.settings.Endpoint) || api.HasHiddenPath(old.settings.Endpoint) {
+			continue
+		}
 		otherProtocol := api.Protocol(d.settings.Protocol) == api.ProtocolMail && old.settings.NotifyContentFormat != d.settings.NotifyContentFormat
 		if d.ofSNS() && old.ofSNS() && sameDestination(&d.settings, &old.settings) && !otherProtocol {
 			return old
@@ -523,6 +526,8 @@ func sameDestination(want, current *client.Subscription) bool {
 		return false
 	case want.Protocol == client.ToQueue:
 		return api.FoldName(want.Endpoint) == api.FoldName(current.Endpoint)
+	case api.HasHiddenPath(want.Endpoint) || api.HasHiddenPath(current.Endpoint):
+		return api.HidePath(want.Endpoint) == api.HidePath(current.Endpoint)
 	case api.IsMasked(want.Endpoint) || api.IsMasked(current.Endpoint): // only the rest of the URL can be compared
 		return api.MaskURL(want.Endpoint) == api.MaskURL(current.Endpoint)
 	}

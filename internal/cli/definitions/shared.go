@@ -65,7 +65,7 @@ func subscribableTopics(ctx context.Context, c *client.Client) ([]client.TopicIn
 func fetchSharedTopic(ctx context.Context, c *client.Client, name string) (*topicDefinition, error) {
 	t := &topicDefinition{name: name, shared: true}
 	err := t.fetchSettings(ctx, c)
-	// The service hides the endpoints of the owner's subscriptions.
+	// A node of release 0.9.0 lists the owner's subscriptions too, without their endpoints.
 	maps.DeleteFunc(t.subscriptions, func(_ string, d *subscriptionDefinition) bool { return d.settings.Endpoint == "" })
 	return t, err
 }

@@ -47,12 +47,8 @@ func (p *Plan) warnOfSubscription(s *planStep, t, oldTopic *topicDefinition, d, 
 	if format := d.settings.NotifyContentFormat; d.settings.Protocol == client.ToQueue && format != "" && format != client.FormatSimplified && !ofSNS {
 		warn("format " + settings.FormatName(format) + " is ignored: a destination queue always gets the message body unchanged")
 	}
-	if old != nil && api.HasCredentials(d.settings.Endpoint) && api.IsMasked(old.settings.Endpoint) && sameDestination(&d.settings, &old.settings) {
-		how := "run: cmq subscription set " + t.name + " " + old.name + " --url URL"
-		if ofSNS {
-			how = "give the subscription another name"
-		}
-		warn("the credentials in its URL cannot be compared with the stored ones, and stay as they are; to change them, " + how)
+	if text := uncomparedURL(t.name, d, old); text != "" {
+		warn(text)
 	}
 	if to := d.settings.Endpoint; d.settings.Protocol == client.ToQueue && api.ValidQueueName(to) && !p.willExist(to, want, current) {
 		warn(missingDestination(&effective, current))

@@ -76,9 +76,49 @@ func checkNewEndpoint(topic string, d, old *subscriptionDefinition) string {
 			"or function), and the format is not sns or sns-raw; give the new subscription another name, or first " +
 			"delete the old one with its undelivered messages: cmq subscription delete " + topic + " " + d.name
 	case api.IsMasked(d.settings.Endpoint):
-		return maskedURLRule
+		return maskedURLRule(d.settings.Endpoint)
 	}
 	return ""
 }
 
-const maskedURLRule = "its URL has " + api.Mask + " in the place of a credential, as cmq export writes it; write the real credential there"
+// maskedURLRule says why a URL for which api.IsMasked is true cannot be stored.
+func maskedURLRule(address string) string {
+	if api.HasHiddenPath(address) {
+		return "its URL has " + api.Mask + " in the place of the path, as cmq export writes it for a key that may " +
+			"not subscribe; write the whole URL there"
+	}
+	return "its URL has " + api.Mask + " in the place of a credential, as cmq export writes it; " +
+		"write the real credential there"
+}
+
+// uncomparedURL says which part of the URL of d could not be compared with that of old, or returns "".
+func uncomparedURL(topic string, d, old *subscriptionDefinition) string {
+	switch {
+	case old == nil || !sameDestination(&d.settings, &old.settings):
+		return ""
+	case api.HasHiddenPath(old.settings.Endpoint):
+		return "the path of its URL could not be compared, because only a key that may subscribe can read it"
+	case api.HasHiddenPath(d.settings.Endpoint):
+		return "the path of its URL could not be compared, because the file hides it; the stored URL is kept"
+	case !api.HasCredentials(d.settings.Endpoint) || !api.IsMasked(old.settings.Endpoint):
+		return ""
+	}
+	how := "run: cmq subscription set " + topic + " " + old.name + " --url URL"
+	if d.ofSNS() || old.ofSNS() {
+		how = "give the subscription another name"
+	}
+	return "the credentials in its URL cannot be compared with the stored ones, and stay as they are; " +
+		"to change them, " + how
+}
+
+// HiddenPaths counts the subscriptions whose URL has a hidden path.
+func (all *Set) HiddenPaths() (n int) {
+	for _, t := range all.topics {
+		for _, d := range t.subscriptions {
+			if api.HasHiddenPath(d.settings.Endpoint) {
+				n++
+			}
+		}
+	}
+	return n
+}

@@ -22,7 +22,7 @@ func NewURL(ctx context.Context, t *client.Topic, name string, change *client.Su
 	add := func(format string, values ...any) {
 		notices = append(notices, "subscription "+arguments+": "+fmt.Sprintf(format, values...))
 	}
-	if api.IsMasked(old.Endpoint) && !api.HasCredentials(change.NewEndpoint) {
+	if api.IsMasked(old.Endpoint) && !api.HasHiddenPath(old.Endpoint) && !api.HasCredentials(change.NewEndpoint) {
 		add("the old URL has credentials, and the new URL has none; pushes no longer carry them")
 	}
 	keepsCA := old.Push.CA != nil && *old.Push.CA != "" && change.Push.CA == nil

@@ -79,6 +79,8 @@ func (c call) readEndpoint(name, endpoint string) (*api.Subscription, error) {
 	}
 	isURL := p.native == api.ProtocolHTTP
 	switch {
+	case isURL && api.IsMasked(endpoint):
+		return nil, invalid("Endpoint", "The URL has %s in the place of a credential. Give the whole URL.", api.Mask)
 	case frontend.CheckEndpoint(c.Limits(), p.native, s.Endpoint) != nil, !awswire.ValidText(endpoint), isURL && !strings.HasPrefix(endpoint, name+"://"):
 		return nil, invalid("Endpoint", "For the protocol %s, the endpoint must be %s, with at most %d bytes.", name, p.endpoint, c.Limits().EndpointLength)
 	case !isURL:

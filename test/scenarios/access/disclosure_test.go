@@ -345,7 +345,7 @@ func TestCredentialsAreWriteOnly(t *testing.T) {
 			findMarkers(t, preset.Name, s.responses(key, subject+"web", subject+"remote"), markers...)
 			if preset.CanBeScoped() && preset.Name != policy.Sender { // a sender sees no queue or topic
 				pages := s.pages(s.signIn(key), "trace?id="+id)
-				require.Contains(t, joined(pages), "/in?shop=7", "the pages of subscriptions were visited")
+				require.Regexp(t, `/in\?shop=7|/\*\*\*`, joined(pages), "the pages of subscriptions were visited")
 				findMarkers(t, preset.Name, pages, markers...)
 			}
 		}

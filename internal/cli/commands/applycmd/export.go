@@ -19,7 +19,7 @@ func Export(a *app.App) *cobra.Command {
 		Long: "Prints the definitions of all queues, topics and subscriptions of the account, with all their settings, as YAML. Messages are\n" +
 			"not included. Only JSON shows pauses, and applying it does not change them. Apply the file with: cmq apply -f FILE\n\n" +
 			"Credentials are not included either. A subscription with a push secret has signed: true, and credentials in a URL or\n" +
-			"in push headers appear as ***.\n\n" +
+			"in push headers appear as ***. So does the path of a URL, unless the key may subscribe.\n\n" +
 			trustHelp + " Otherwise they are left out, with a note.",
 	}
 	trust, intended := trustRules(a.AccountAdminFlags(cmd))
@@ -47,6 +47,10 @@ func Export(a *app.App) *cobra.Command {
 			}
 			if err := all.FetchShared(ctx, c); err != nil {
 				return err
+			}
+			if n := all.HiddenPaths(); n > 0 {
+				fmt.Fprintf(a.Stderr, "# the paths of %d URL(s) are hidden, so this file cannot create their "+
+					"subscriptions; to include them, use a key that may subscribe\n", n)
 			}
 			return write(a, all)
 		}, client.WithSettingsOnly())
