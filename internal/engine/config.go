@@ -59,6 +59,8 @@ type Config struct {
 	ReplayReaders int
 	// ReplayBudget limits the replays into queues. Nil: they stop only at a full disk.
 	ReplayBudget ReplayBudget
+	// ReportBudget limits the reconciliation report. Nil: it stops only at a full disk.
+	ReportBudget ReportBudget
 	// Reads limits the bytes that the replicas of a node read at a time; see NewReadLimit. It may be nil.
 	Reads *semaphore.Weighted
 
@@ -105,6 +107,8 @@ type Config struct {
 	ExportBytes int
 	// PageRanges is the number of ranges or lanes on one page of what a mirror or a copy has. 0 means pageRanges.
 	PageRanges int
+	// FewReportEntries is the number of open entries up to which the report needs no room. 0 means fewMessages.
+	FewReportEntries int64
 	// NoDowntime makes gaps in the log count for retention, so that the leader also needs no keepalive entries. It is for a test server,
 	// whose clock jumps.
 	NoDowntime bool

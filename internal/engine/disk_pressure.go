@@ -51,7 +51,7 @@ func (m *Machine) diskRefuses(req api.Request) bool {
 		switch {
 		case len(call.Bodies) == 0: // a shard must still say what it has stored, or its sources could not continue
 			return false
-		case req.Shard.Queue() == api.ReportLedger && m.reportTakesRoomOfRestore(req.Shard, call):
+		case req.Shard.Queue() == api.ReportLedger && !m.fewEntriesAreOpen(req.Shard): // see report_room.go
 			return true
 		case req.Shard.Queue() == api.SettledLedger: // these records have no bodies, and replace entries that may have one
 			return m.space >= set.SpaceReserve
@@ -91,13 +91,6 @@ func (m *Machine) lacksRoomForSends(id api.ShardID) bool {
 	}
 	t, mirrored := m.b.Mirror(id)
 	return mirrored && m.mirrors.MirrorFull(t.Unit) && m.mirrors.Stalled(t.Unit)
-}
-
-// reportTakesRoomOfRestore reports whether entries of the reconciliation report must wait at a set that refuses
-// sends. A restore copies a message before it frees the entry, and beyond the hard threshold it needs a running
-// consumer. The old site keeps the messages, and continues when there is space or few entries are open.
-func (m *Machine) reportTakesRoomOfRestore(ledger api.ShardID, entries *api.Transfer) bool {
-	return deliveryOf(entries.Bodies).bytes > 0 && m.b.Holding(ledger, m.now).Messages > fewMessages
 }
 
 // refuseIfFull refuses a call's messages if the disks have filled since the call arrived, and reports whether it did.

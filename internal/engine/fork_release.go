@@ -11,12 +11,16 @@ import (
 )
 
 // After a forced failover, consumers free no space, because the set keeps the messages of each fork point. While the
-// set refuses sends, its leader releases them, beginning with the unit that frees most, until less than minDiskUse is
-// left to free. The report thus keeps all ids of a small queue, and of all queues if a release would gain nothing.
+// set refuses sends, or the report waits for room, its leader releases them. It begins with the unit that frees most,
+// until less than minDiskUse is left to free. The report thus keeps all ids of a small queue, and of all queues if a
+// release would gain nothing.
 
 const (
-	// forkReleaseInterval is how often, in milliseconds, the leader of a full set looks for messages to release.
+	// forkReleaseInterval is how often, in milliseconds, the leader looks for messages to release.
 	forkReleaseInterval = 1000
+	// checksWithoutRoom is how many checks in a row must find that the report has no room. A release can cost ids for
+	// good, so it must not follow a moment's shortage, or precede a small report that fits into the margin.
+	checksWithoutRoom = 10
 	// maxForksPerCheck limits the fork snapshots that one check decodes, and the steps that wait for the log.
 	maxForksPerCheck = 1024
 )
@@ -24,6 +28,7 @@ const (
 // forkRelease is the leader's state for these checks.
 type forkRelease struct {
 	scheduled bool                     // the alarm of the next check is set
+	noRoom    int                      // checks in a row at which the report waited for room on the set's disks
 	measuring bool                     // a check waits for the sizes of fork snapshots
 	proposed  int                      // steps that are on their way into the log
 	sizes     map[api.ShardID]forkSize // of the units of the last check, because decoding a snapshot is expensive
@@ -35,20 +40,33 @@ type forkSize struct {
 	bytes int64
 }
 
-// scheduleForkRelease repeats the check for as long as this replica leads a set that refuses sends.
+// scheduleForkRelease repeats the check for as long as this replica leads a set that refuses sends, or has a unit that
+// the old site is about to report.
 func (m *Machine) scheduleForkRelease() {
-	if !m.leading || m.belowFloor() || m.space == set.SpaceOK || m.forkRelease.scheduled {
+	if !m.leading || m.belowFloor() || m.forkRelease.scheduled {
 		return
 	}
 	m.forkRelease.scheduled = true
 	m.alarms.set(m.now+forkReleaseInterval, func(int64) {
 		m.forkRelease.scheduled = false
+		reporting := m.cfg.ReportBudget != nil && m.mirrors.Stats().AwaitingReport > 0
+		if reporting && m.cfg.ReportBudget.ReportWaitsFor(m.cfg.Set) {
+			m.forkRelease.noRoom++
+		} else {
+			m.forkRelease.noRoom = 0
+		}
 		busy := m.forkRelease.measuring || m.forkRelease.proposed > 0
-		if m.space != set.SpaceOK && !busy {
+		if m.needsSpaceOfForks() && !busy {
 			m.checkForks()
 		}
-		m.scheduleForkRelease()
+		if reporting || m.space != set.SpaceOK {
+			m.scheduleForkRelease()
+		}
 	})
+}
+
+func (m *Machine) needsSpaceOfForks() bool {
+	return m.space != set.SpaceOK || m.forkRelease.noRoom >= checksWithoutRoom
 }
 
 // checkForks updates forkRelease.sizes, and then releases messages. It decodes new fork snapshots off the loop, because
@@ -71,7 +89,7 @@ func (m *Machine) checkForks() {
 		}
 		m.forkRelease.measuring = false
 		m.forkRelease.sizes = sizes
-		if m.space != set.SpaceOK {
+		if m.needsSpaceOfForks() {
 			m.releaseLargestForks()
 		}
 	}
@@ -127,8 +145,8 @@ func (m *Machine) proposeForkRelease(unit api.ShardID) {
 			m.forkRelease.proposed--
 		}
 		if err == nil && m.b.ForkMessagesReleased(unit) {
-			m.cfg.Logger.Warn("the disks are full, so a queue or topic no longer keeps the messages that have left it "+
-				"since the forced failover; the reconciliation report may lack their ids",
+			m.cfg.Logger.Warn("the disks lack space, so a queue or topic no longer keeps the messages that have left "+
+				"it since the forced failover; the reconciliation report may lack their ids",
 				"set", m.cfg.Set, "name", m.cfg.queueName(unit.Queue()))
 		}
 	})

@@ -95,6 +95,8 @@ type Machine struct {
 
 	forkRelease forkRelease
 
+	reportIntake reportIntake
+
 	// Receiving placement units.
 	decodings decodings
 
@@ -147,6 +149,7 @@ func (m *Machine) connectParts() {
 	m.mirrors = mirroring.NewSender(mirroring.Config{
 		Set: cfg.Set, Logger: cfg.Logger, QueueName: cfg.queueName, Link: cfg.Link, Seeds: seeds, RequestBytes: cfg.exportBytes(),
 		Broker: m.Broker, Now: func() int64 { return m.now }, Go: cfg.Go, Read: cfg.Read, SetAlarm: alarms.set, Propose: m.proposeMirrorStep,
+		OnUnreported: m.scheduleForkRelease,
 	})
 	m.listings = mirrorListings{replicaState: state, alarms: alarms, open: make(incoming.Listings)}
 	m.guard = mirrorGuard{replicaState: state, mirrors: m.mirrors, enqueue: enqueue}
@@ -195,6 +198,7 @@ func (m *Machine) Lead(term uint64) {
 	m.regroupings = make(map[api.ShardID]*regrouping)
 	m.replays = make(map[api.ShardID]*replaying)
 	m.forkRelease = forkRelease{}
+	m.reportIntake = reportIntake{}
 	m.b.DiscardFiltered() // earlier leaders have counted those messages
 	if !m.belowFloor() {
 		m.startWork()
@@ -210,7 +214,9 @@ func (m *Machine) startWork() {
 		return true
 	})
 	m.mirrors.Start()
-	m.scheduleForkRelease()
+	if m.space != set.SpaceOK {
+		m.scheduleForkRelease()
+	}
 	m.metering.announceRecords()
 	m.keepalive.watchLog()
 }

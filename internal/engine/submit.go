@@ -72,6 +72,13 @@ func (m *Machine) dispatch(c *Call) {
 		c.refuse(api.ErrParameters)
 		return
 	}
+	if req.Shard.Queue() == api.ReportLedger {
+		admitted := m.admitReportEntries(req)
+		if !admitted {
+			m.refuseFull(c)
+			return
+		}
+	}
 	if spread, ok := req.Call.(*api.Spread); ok && m.diskTooFullFor(api.KindSend) {
 		anyLeft := m.dropLargeShares(c, spread)
 		if !anyLeft {

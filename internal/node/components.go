@@ -189,6 +189,7 @@ func (n *Node) buildHosting() {
 	o, s := &n.opt, &n.opt.Storage
 	n.gate = httpcall.NewGate()
 	n.memory = &engine.Memory{Limit: o.Memory}
+	budget := n.newReplayBudget()
 	n.hosting = hosting.NewManager(hosting.Config{
 		Self: o.ID, Seeds: o.Nodes, Site: o.Site, FirstBlock: o.FirstBlock, Limits: o.Limits, SetRate: o.SetRate,
 		Memory:     n.memory,
@@ -201,7 +202,8 @@ func (n *Node) buildHosting() {
 			CheckSpace: n.disk.Check, Room: n.disk.UsableBytes, LeaderDirectWrites: s.LeaderDirectWrites,
 		},
 		Replicas: n.sets, Network: n.network, Router: n.router, Meta: n.meta, QueueName: n.queueName, RunSearch: n.gate.RunSearch,
-		ReplayBudget:  n.newReplayBudget(),
+		ReplayBudget:  budget,
+		ReportBudget:  budget,
 		JobWaitReason: func(id api.SetID, shard api.ShardID) string { return n.jobs.WaitReason(id, shard) },
 		Link: func(h *hosting.Replica) engine.Link {
 			return n.site.Replication.ForSet(h.ID, func(call func(set.Now)) bool { return h.Host.Exec(call) }) // h.Host is set later

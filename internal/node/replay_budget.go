@@ -8,8 +8,8 @@ import (
 	"github.com/opencmq/cmq/internal/delivery/headroom"
 )
 
-// newReplayBudget connects the replays of this node to the measurements of disks and quotas. Those components are
-// built later than the replicas' manager.
+// newReplayBudget connects the replays of this node, and the reconciliation report, to the measurements of disks and
+// quotas. Those components are built later than the replicas' manager.
 func (n *Node) newReplayBudget() *headroom.Budget {
 	return headroom.New(headroom.Config{
 		Table: n.meta.Table, Disk: n.usableBytesOf, Do: n.router.Do, Context: n.ctx, Clock: n.clock,

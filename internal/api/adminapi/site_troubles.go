@@ -108,7 +108,9 @@ func (h *SiteHealth) Troubles() (list []SiteTrouble) {
 		"Neither site serves them until "+l.To+" has received the handover.", l.copyAdvice("Wait; this normally takes only a moment."))
 	add(h.Demoted > 0, "ceded", false, countQueues(h.Demoted)+" active at "+l.To+" after a forced failover, and not in the reconciliation report yet",
 		"These queues and topics are not replicated to this site until the report lists the messages on which the two sites differ.",
-		"cmq completes the report automatically while the link is up; see: cmq site reconcile --summary")
+		"cmq completes the report automatically while the link is up and "+l.To+" has disk space for it. "+
+			"If it waits, run the consumers or add space there, or settle its entries; "+
+			"see: cmq site reconcile --summary")
 	add(h.Uncertain > 0, "uncertain", false, fmt.Sprintf("unsettled entries in the reconciliation report of a forced failover: %d", h.Uncertain),
 		"The messages of these entries may be missing at the active site, or may be processed twice.", "Review and settle the entries with: cmq site reconcile")
 	return list

@@ -74,6 +74,8 @@ type Config struct {
 	Memory *engine.Memory
 	// ReplayBudget is engine.Config.ReplayBudget.
 	ReplayBudget engine.ReplayBudget
+	// ReportBudget is engine.Config.ReportBudget.
+	ReportBudget engine.ReportBudget
 	// InitialKey returns the first access key of a new cluster, in the form in which the metadata stores it.
 	InitialKey func() api.AccessKey
 	// InitialLevel is the feature level of a new cluster; 0 means the newest.
@@ -170,6 +172,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		QueueName:           m.cfg.QueueName,
 		Reads:               m.reads,
 		ReplayBudget:        m.cfg.ReplayBudget,
+		ReportBudget:        m.cfg.ReportBudget,
 		ReplayReaders:       runtime.GOMAXPROCS(0) / 2,
 		SharedLevel:         func() api.SharedLevel { return m.cfg.Meta.Table().SharedLevel() },
 		SequenceNumbersFrom: func() int64 { return m.cfg.Meta.Table().SequenceNumbersFrom() },

@@ -1,5 +1,6 @@
 // Package headroom tells the replays into queues how much they may copy, so that they leave room for other sends on the
 // disks and in the accounts' quotas. Package node creates one Budget, and package engine asks it before each page.
+// The reconciliation report uses the same budget of disk space.
 //
 // Free space and stored messages are measured only every few seconds, and the replays of all nodes use them. So the
 // replays of one node may take only a share of the measured room until the next measurement. Far from a limit, that
@@ -59,7 +60,7 @@ type Config struct {
 	Clock   clock.Clock
 }
 
-// Budget implements engine.ReplayBudget. It is safe for concurrent use.
+// Budget implements engine.ReplayBudget and engine.ReportBudget. It is safe for concurrent use.
 type Budget struct {
 	cfg Config
 
@@ -125,8 +126,7 @@ func (b *Budget) Room(outbox api.ShardID, restCopies, restBytes int64) api.Repla
 	case to.queue == nil: // the few copies that are read ahead wait in the subscription, or fail
 		return api.ReplayRoom{Copies: math.MaxInt64}
 	}
-	// Even a single node takes only half, because a copy can need more space than it is charged.
-	shares := max(int64(len(table.Nodes())), 2)
+	shares := sharesOf(table)
 	leave := margins{messages: to.quota / quotaMarginShare, bytes: b.cfg.SoftThreshold() / diskMarginShare}
 	final := margins{messages: leave.messages / finalMarginShare, bytes: leave.bytes / finalMarginShare}
 	b.mu.Lock()
@@ -144,6 +144,10 @@ func (b *Budget) Room(outbox api.ShardID, restCopies, restBytes int64) api.Repla
 	}
 	return room
 }
+
+// sharesOf returns the number of shares into which the nodes divide the measured room. Even a single node takes only
+// half, because a copy can need more space than it is charged.
+func sharesOf(table *meta.Table) int64 { return max(int64(len(table.Nodes())), 2) }
 
 // fits reports whether the rest of a replay fits outside these margins. It reserves nothing, so replays that fit only
 // one at a time all proceed, and each stops when the others have left too little for its rest.
@@ -239,12 +243,16 @@ func (b *Budget) Reserve(outbox api.ShardID, reserved int) (settle func(copies, 
 		defer b.mu.Unlock()
 		messages.amount -= int64(reserved - copies)
 		for _, set := range to.sets {
-			for _, node := range set.Replicas {
-				var disk *charge
-				b.disks[node], disk = b.disks[node].current(b.cfg.Clock.Mono())
-				disk.amount += int64(bytes + copies*copyOverhead)
-			}
+			b.chargeDisks(set, copies, bytes)
 		}
+	}
+}
+
+func (b *Budget) chargeDisks(set *api.Set, messages, bytes int) {
+	for _, node := range set.Replicas {
+		var disk *charge
+		b.disks[node], disk = b.disks[node].current(b.cfg.Clock.Mono())
+		disk.amount += int64(bytes + messages*copyOverhead)
 	}
 }
 

@@ -99,6 +99,11 @@ func (sd *Sender) handleAck(p *sentBatch, r *command.Ack) {
 	if !ahead {
 		s.recordFullness(p, r)
 	}
+	s.mirrorUnreported = r.State == command.AckUnreported
+	if s.mirrorUnreported {
+		sd.leadership.watched[s.Unit] = s
+		sd.cfg.OnUnreported()
+	}
 	if useful {
 		s.unchecked = false
 		sd.recordAck(s, r)

@@ -57,6 +57,8 @@ type Config struct {
 	// Propose queues a step for the log. done gets the broker's refusal, which is nil on success, or an error if the step may not
 	// have been applied.
 	Propose func(unit api.ShardID, step *api.MirrorControl, done func(refusal *api.Error, err error))
+	// OnUnreported is called whenever a mirror answers that its reconciliation report is not complete.
+	OnUnreported func()
 }
 
 // Sender replicates the mirrored units of one set to the other site. It has streams only between Start and Stop. Its queries and

@@ -9,7 +9,7 @@ import (
 //
 // A source with the policy "go-on" must keep delivering during an outage. The target may then answer early, but only after the source
 // has logged that it is degraded. The state of the link alone is no reason: it may return before the source has noticed the outage.
-// A target whose mirror is full has an outage too.
+// A target whose mirror is full, or waits for the reconciliation report, has an outage too.
 
 // sourceWaits reports whether transferred messages must be at both sites before their source may forget them. The source's mode may
 // change while a reply is held, so it is read each time.
@@ -24,7 +24,10 @@ func (sd *Sender) sourceWaits(n *RequiredChange) bool {
 }
 
 // inOutage reports whether a stream's messages cannot get to its mirror now.
-func (sd *Sender) inOutage(s *stream) bool { return !sd.cfg.Link.Up() || sd.mirrorFull(s) }
+func (sd *Sender) inOutage(s *stream) bool { return !sd.cfg.Link.Up() || sd.mirrorRefuses(s) }
+
+// mirrorRefuses reports whether a mirror answers, but takes no messages.
+func (sd *Sender) mirrorRefuses(s *stream) bool { return sd.mirrorFull(s) || sd.awaitsReport(s) }
 
 // unprotected reports whether a unit is known to promise nothing about its mirror.
 func unprotected(unit *api.MirrorStatus) bool {
@@ -40,8 +43,8 @@ func (sd *Sender) askSource(s *stream, n *RequiredChange) {
 	}
 	step := api.MirrorGetStatus
 	silence := sd.cfg.Now() - max(s.lagSince, sd.leadership.lastResponse)
-	full := sd.mirrorFull(s)
-	if full {
+	refused := sd.mirrorRefuses(s)
+	if refused {
 		silence = s.lagMillis(sd.cfg.Now())
 	}
 	if known := n.sourceStatus; known != nil && !known.WaitsForMirror && silence >= degradeAfter {
@@ -50,8 +53,8 @@ func (sd *Sender) askSource(s *stream, n *RequiredChange) {
 	n.asking = true
 	sd.cfg.Link.ControlSource(n.source, step, func(status *api.MirrorStatus) {
 		n.asking, n.sourceStatus = false, status
-		// Beside a full mirror, a source whose own mirror keeps up degrades again for each transfer.
-		if step == api.MirrorDegrade && status != nil && status.Degraded && !full {
+		// Beside a mirror that refuses, a source whose own mirror keeps up degrades again for each transfer.
+		if step == api.MirrorDegrade && status != nil && status.Degraded && !refused {
 			sd.warnDegraded(status.PlacementUnit)
 		}
 		if unprotected(status) && sd.streamOf(s.Unit) == s { // otherwise the periodic check asks again

@@ -25,6 +25,12 @@ func (s *stream) reportsSeeding() bool {
 	return s.seeding != nil || s.seedRequest != 0 || s.needsSeed && s.lagSince != 0 || s.incomplete()
 }
 
+// awaitsReport reports whether the old site is back, and keeps a promoted unit's old state until its reconciliation
+// report is complete. The unit has no mirror meanwhile. That can last for long, because the report waits for room.
+func (sd *Sender) awaitsReport(s *stream) bool {
+	return s != nil && s.mirrorUnreported && s.acked == 0 && sd.cfg.Link.Up()
+}
+
 // lag returns how far the mirror is behind, as far as the leader knows.
 func (s *stream) lag(now int64) api.Lag {
 	// No change is missing. The byte counts may still differ, because a relocated copy counts a few more bytes per message.
@@ -51,6 +57,8 @@ type Stats struct {
 	Seeding       int
 	HandingOver   int // units that were handed over and whose mirrors are not known to have taken over
 	Unreported    int // demoted units that wait for their reconciliation report
+
+	AwaitingReport int // promoted units whose mirrors are such demoted units
 }
 
 // Progress is the part of Stats that the leases and the reconciliation ask for every few seconds.
@@ -97,7 +105,7 @@ func (sd *Sender) Stats() (sum Stats) {
 			continue
 		}
 		delete(l.needLink, unit)
-		if s.uneventful() {
+		if s.uneventful() && !sd.awaitsReport(s) {
 			if !s.Degraded && s.mustWait() {
 				l.needLink[unit] = true
 			}
@@ -117,6 +125,7 @@ func (sd *Sender) Stats() (sum Stats) {
 		count(&sum.Stalled, sd.stalled(s))
 		count(&sum.MirrorFull, sd.mirrorFull(s))
 		count(&sum.Seeding, s.reportsSeeding())
+		count(&sum.AwaitingReport, sd.awaitsReport(s))
 	}
 	if !sd.cfg.Link.Up() && !sd.cfg.Link.Standalone() {
 		sum.Stalled += len(l.needLink)

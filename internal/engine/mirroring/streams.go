@@ -53,6 +53,8 @@ type stream struct {
 	standbyAt     uint64 // the mirror was not promoted when the unit reached this change number; 0: unknown
 	probedAt      uint64 // the unit's change number at the last maybeProbeFullMirror
 
+	mirrorUnreported bool // the mirror's latest answer was command.AckUnreported; see awaitsReport
+
 	// maxSent is the highest change number that the mirror can legitimately have. A leader starts with the number of the last
 	// committed change, and raises maxSent as it sends changes. A higher number at the mirror means that this set has lost changes,
 	// for example by starting from an old copy of its data.

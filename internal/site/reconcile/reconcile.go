@@ -11,9 +11,9 @@
 // after the fork point, and the reason why a message was removed. Without traces the report gives a count, and a discrepancy kind
 // that is true in either case.
 //
-// The package has no state, goroutines or clocks. Every procedure may be restarted from the beginning, even while an earlier attempt
-// is still running. The leader of a set at the old site calls Report. Any node of the new site calls Page and
-// Settler.CompletePending. The simulator calls the same functions.
+// The package has no goroutines or clocks. Every procedure may be restarted from the beginning, even while an earlier
+// attempt is still running. The leader of a set at the old site calls Report, through a Waitlist. Any node of the new
+// site calls Page and Settler.CompletePending. The simulator calls the same functions.
 package reconcile
 
 import (

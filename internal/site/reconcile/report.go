@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 
@@ -75,7 +76,11 @@ func writeReport(ctx context.Context, sites Sites, demoted *api.MirrorStatus) er
 		ledger:    writer{at: sites.There, to: api.ReportLedger.Shard(0), from: demoted.PlacementUnit},
 		forkState: fork, lastState: last,
 	}
-	return l.unit(ctx)
+	err = l.unit(ctx)
+	if errors.Is(err, api.ErrDiskFull) && l.ledger.bytes > 0 {
+		return &noRoomError{transfer: new(l.ledger.batch), bytes: l.ledger.bytes}
+	}
+	return err
 }
 
 // forkBase identifies the site whose fork snapshot is the last state on which both sites agree.

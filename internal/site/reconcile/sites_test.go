@@ -51,6 +51,8 @@ type testSite struct {
 	requests []func()
 	dropAcks func() bool // decides whether the acks of a delivered replication request are lost; nil: never
 
+	budget testBudget
+
 	holdsWork bool     // work off the loop waits in heldWork
 	heldWork  []func() // each does the work and its continuation on the loop
 
@@ -78,6 +80,8 @@ func newTestSite(t *testing.T, id api.SetID) *testSite {
 	r.traces = trace.Open(trace.Config{FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(), Dir: "traces"})
 	r.service = &engine.Service{Loop: r, Go: func(f func()) { f() }, Machine: engine.New(engine.Config{
 		Set: id, Node: 1, Logger: slog.New(slog.DiscardHandler), Messages: r.messages, Link: r, Traces: r.traces,
+		ReportBudget: &r.budget,
+
 		Go:   r.offLoop,
 		Exec: func(call func()) bool { call(); return true },
 		Read: func(done func(error)) { done(nil) },

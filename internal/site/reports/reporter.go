@@ -6,6 +6,7 @@ package reports
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -49,14 +50,13 @@ func (r *Reporter) settler() reconcile.Settler {
 // A demoted unit keeps its state, and is not seeded, until its report is complete.
 func (r *Reporter) ReportDemotedUnits() {
 	quiet := r.node.Clock.Mono() // time of the last success or the last warning
+	var waitlist reconcile.Waitlist
 	for r.node.Ctx.Err() == nil {
 		changed, wait, table := r.meta.Changed(), time.Hour, r.meta.Table()
 		var failed error
 		if table.Sites().Linked() {
 			wait = reportInterval
-			for _, s := range table.Sets() {
-				failed = cmp.Or(r.reportDemoted(s.ID), failed)
-			}
+			failed = r.reportDemoted(&waitlist)
 		}
 		if now := r.node.Clock.Mono(); failed == nil {
 			quiet = now
@@ -69,35 +69,48 @@ func (r *Reporter) ReportDemotedUnits() {
 	}
 }
 
-// reportDemoted reports the demoted units of one set. A unit that fails does not hold up the others.
-func (r *Reporter) reportDemoted(set api.SetID) error {
-	if !r.hasUnreported(set) {
-		return nil
+// reportDemoted reports the demoted units of the sets that this node leads. A unit that fails, or waits for room, does
+// not hold up the others.
+func (r *Reporter) reportDemoted(waitlist *reconcile.Waitlist) error {
+	sets, count := r.unreportedSets()
+	failed := waitlist.Waits(count, r.node.Clock.Mono())
+	if failed != nil {
+		return failed
 	}
-	units, failed := reconcile.Unreported(r.node.Ctx, r.sites.at(set))
-	for _, unit := range units {
-		if r.sets.Leader(set) != r.node.ID || !r.link.State().Up {
-			break
+	var units []api.MirrorStatus
+	setOf := make(map[api.ShardID]api.SetID)
+	for _, set := range sets {
+		list, err := reconcile.Unreported(r.node.Ctx, r.sites.at(set))
+		failed = cmp.Or(err, failed)
+		units = append(units, list...)
+		for _, unit := range list {
+			setOf[unit.PlacementUnit] = set
 		}
-		if err := reconcile.Report(r.node.Ctx, r.sites, unit); err != nil {
-			failed = err
+	}
+	if !r.link.State().Up {
+		return failed
+	}
+	waitlist.BeginRound(r.node.Ctx, r.sites, units, r.node.Clock.Mono())
+	for _, unit := range units {
+		if r.sets.Leader(setOf[unit.PlacementUnit]) == r.node.ID && r.link.State().Up {
+			failed = cmp.Or(waitlist.Report(r.node.Ctx, r.sites, unit, r.node.Clock.Mono()), failed)
 		}
 	}
 	return failed
 }
 
-// hasUnreported reports whether this node leads the set, and the set has a demoted unit that is not reported yet.
-func (r *Reporter) hasUnreported(set api.SetID) bool {
-	if r.sets.Leader(set) != r.node.ID {
-		return false
-	}
-	for replica := range r.sets.Replicas {
-		if replica.Set == set {
-			stats, ok := replica.ReplicationProgress(context.Background())
-			return ok && stats.Unreported > 0
+// unreportedSets returns the sets that this node leads and that have unreported units, and the number of those units.
+func (r *Reporter) unreportedSets() (sets []api.SetID, units int) {
+	for _, replica := range slices.Collect(r.sets.Replicas) {
+		if r.sets.Leader(replica.Set) != r.node.ID {
+			continue
+		}
+		if stats, ok := replica.ReplicationProgress(context.Background()); ok && stats.Unreported > 0 {
+			sets = append(sets, replica.Set)
+			units += stats.Unreported
 		}
 	}
-	return false
+	return sets, units
 }
 
 // UncertainCount returns the number of open entries in this site's report, as last counted by WatchUncertain.
