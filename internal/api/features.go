@@ -26,6 +26,9 @@ const FeatureRecordedAges = SharedLevel(Level10)
 // FeaturePauseMetrics: MetricPaused exists, and every leader reports MetricExpiresIn.
 const FeaturePauseMetrics = ClusterLevel(Level10)
 
+// FeatureUnreportedMetric: MetricSiteUnreported exists.
+const FeatureUnreportedMetric = ClusterLevel(Level10)
+
 // FeatureFairness: Schedule.Fairness, ChangeVisibility.Retry, and the flag of an excused retry in a shard's snapshot.
 const FeatureFairness = SharedLevel(Level10)
 

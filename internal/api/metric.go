@@ -130,6 +130,7 @@ const (
 	MetricRefusing
 	MetricMemoryPercent
 	MetricPaused
+	MetricSiteUnreported
 
 	MetricEnd // one more than the last metric
 )
@@ -208,16 +209,24 @@ var metrics = [MetricEnd]MetricInfo{
 	MetricRefusing:             {"refusing", UnitSeconds, RollupMax, clusterScopes, "time for which a limit has refused sends"},
 	MetricMemoryPercent:        {"memory-percent", UnitCount, RollupMax, []Scope{ScopeNode}, "memory of groups, ids and due times, in percent of its limit"},
 	MetricPaused:               {"paused", UnitSeconds, RollupMax, backlogScopes, "age of the oldest message, during a pause"},
+
+	MetricSiteUnreported: {"site-unreported", UnitCount, RollupMax, clusterScopes,
+		"queues that have no mirror until their reconciliation report is complete"},
 }
 
 // Info describes the metric. The caller must not modify the result.
 func (m Metric) Info() *MetricInfo { return &metrics[m] }
 
 // NeedsSites reports whether only a linked cluster has the metric.
-func (m Metric) NeedsSites() bool { return m >= MetricSiteSilent && m <= MetricWitnessDown }
+func (m Metric) NeedsSites() bool {
+	return (m >= MetricSiteSilent && m <= MetricWitnessDown) || m == MetricSiteUnreported
+}
 
 // metricLevels has the gate of each metric that is newer than FloorLevel.
-var metricLevels = [MetricEnd]ClusterLevel{MetricPaused: FeaturePauseMetrics}
+var metricLevels = [MetricEnd]ClusterLevel{
+	MetricPaused:         FeaturePauseMetrics,
+	MetricSiteUnreported: FeatureUnreportedMetric,
+}
 
 // Since returns the first level at which all nodes of a cluster know the metric, or 0 if FloorLevel has it.
 func (m Metric) Since() ClusterLevel { return metricLevels[m] }

@@ -13,7 +13,7 @@ import (
 // AccountRules returns, sorted by name, the stored rules of an account and its copies of the built-in rules that they do not override.
 func AccountRules(account string, stored []*api.AlarmRule, level api.ClusterLevel) []*api.AlarmRule {
 	all := slices.Clone(stored)
-	for _, r := range builtInAt(level) {
+	for _, r := range availableAt(level, builtIn()) {
 		r.Name, r.Account = api.OwnedName(account, r.Name), account
 		if !slices.Contains(r.Scopes, api.ScopeNode) && !slices.Contains(r.Scopes, api.ScopeCluster) && Find(stored, r.Name) == nil {
 			all = append(all, r)

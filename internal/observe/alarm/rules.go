@@ -100,9 +100,9 @@ func builtIn() []*api.AlarmRule {
 	}}
 }
 
-// builtInAt returns the built-in rules whose metrics are available at the level.
-func builtInAt(level api.ClusterLevel) []*api.AlarmRule {
-	return slices.DeleteFunc(builtIn(), func(r *api.AlarmRule) bool { return !r.Metric.AvailableAt(level) })
+// availableAt removes the rules whose metrics are not available at the level.
+func availableAt(level api.ClusterLevel, rules []*api.AlarmRule) []*api.AlarmRule {
+	return slices.DeleteFunc(rules, func(r *api.AlarmRule) bool { return !r.Metric.AvailableAt(level) })
 }
 
 // IsBuiltIn reports whether a rule of this name comes with the program.
@@ -113,9 +113,9 @@ func IsBuiltIn(name string) bool {
 // Rules returns, sorted by name, the stored rules and the built-in rules that they do not override. The two-site rules are included
 // only if the cluster is linked, and a built-in rule only if its metric is available at the level.
 func Rules(stored []*api.AlarmRule, sites *api.Sites, level api.ClusterLevel) []*api.AlarmRule {
-	all := builtInAt(level)
+	all := availableAt(level, builtIn())
 	if sites.Linked() {
-		all = append(all, siteRules()...)
+		all = append(all, availableAt(level, siteRules())...)
 	}
 	all = append(slices.DeleteFunc(all, func(r *api.AlarmRule) bool { return Find(stored, r.Name) != nil }), stored...)
 	slices.SortFunc(all, func(a, b *api.AlarmRule) int { return cmp.Compare(a.Name, b.Name) })

@@ -30,6 +30,10 @@ func siteRules() []*api.AlarmRule {
 		Name: "site-witness", Metric: api.MetricWitnessDown, ForSeconds: 30, Severity: api.Warning,
 		Advice: "Start cmq witness, or set another witness with cmq site witness. Without a witness, this site stops serving if the link fails.",
 	}, {
+		Name: "site-unreported", Metric: api.MetricSiteUnreported, ForSeconds: 10, Severity: api.Warning,
+		Advice: "Queues have no mirror until their reconciliation report is complete. If it waits for disk space, " +
+			"run the consumers or add space at the new site, or settle its entries with cmq site reconcile.",
+	}, {
 		Name: "site-uncertain", Metric: api.MetricSiteUncertain, ForSeconds: day, Severity: api.Warning,
 		Advice: "Review and resolve the entries in the reconciliation report of the last forced failover with cmq site reconcile.",
 	}}

@@ -75,8 +75,12 @@ func (m *Monitor) Site(ctx context.Context) *adminapi.SiteHealth {
 	if !m.meta.Table().Sites().Linked() {
 		return nil
 	}
+	return m.siteOf(m.replicationStats(ctx))
+}
+
+func (m *Monitor) siteOf(sets []setReplication) *adminapi.SiteHealth {
 	health := &adminapi.SiteHealth{Link: m.Link(), Uncertain: m.uncertainAtLeader()}
-	for _, s := range m.replicationStats(ctx) {
+	for _, s := range sets {
 		health.Add(adminapi.MirrorCounts{
 			Active: s.Active, Degraded: s.Degraded, Stalled: s.Stalled, Seeding: s.Seeding, Switching: s.HandingOver, Demoted: s.Unreported,
 			MirrorFull:  s.MirrorFull,
@@ -126,11 +130,15 @@ func (m *Monitor) replicationStats(ctx context.Context) (list []setReplication) 
 
 // Measure adds the link's metrics to this node's row of the metrics history. The cluster's row aggregates the rows of its nodes.
 func (m *Monitor) Measure(ctx context.Context, row *history.Row) {
-	h := m.Site(ctx)
-	if h == nil {
+	if !m.meta.Table().Sites().Linked() {
 		return
 	}
+	sets := m.replicationStats(ctx)
+	h := m.siteOf(sets)
 	v, lag := &row.Values, h.Behind()
+	for _, s := range sets { // the alarm fires at both sites
+		v[api.MetricSiteUnreported] += float64(s.Unreported + s.AwaitingReport)
+	}
 	v[api.MetricSiteSilent], v[api.MetricSiteFenced], v[api.MetricWitnessDown] = h.Link.SilentSeconds, oneIf(h.Link.Fenced != ""), oneIf(h.Link.WitnessDown != "")
 	v[api.MetricSiteBehind], v[api.MetricSiteBehindMessages], v[api.MetricSiteBehindBytes] = float64(lag.Millis)/1000, float64(lag.Messages), float64(lag.Bytes)
 	v[api.MetricSiteDegraded], v[api.MetricSiteStalled] = float64(h.Degraded), float64(h.Stalled)

@@ -38,6 +38,7 @@ var pages = map[string]string{
 	"site-ownerless":         "site-lost.md",
 	"site-fenced":            "site-lost.md",
 	"site-witness":           "README.md#the-witness-does-not-answer",
+	"site-unreported":        "site-lost.md#5-start-the-old-site",
 	"site-uncertain":         "site-lost.md#6-read-the-reconciliation-report",
 }
 
