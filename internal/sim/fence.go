@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/failover"
+	"github.com/opencmq/cmq/internal/site/reconcile"
 )
 
 // Each node keeps a failover.Fence, as in package node. The first node that reaches set 0 acts as the leader of set 0, and drives
@@ -18,6 +19,7 @@ import (
 type fenceState struct {
 	fence              failover.Fence
 	driving, reporting bool // the site task that drives switches, or that writes the report, is running
+	waitlist           *reconcile.Waitlist
 
 	connections        map[*node]*connection // by peer
 	changed, advancing bool                  // see markChanged

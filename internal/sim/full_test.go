@@ -36,3 +36,24 @@ func TestFailedMessagesSurviveFullDisks(t *testing.T) {
 		t.Errorf("only %d runs had failed messages and full disks", reached)
 	}
 }
+
+// The test chooses the seeds whose reports meet nearly full disks, until enough reports have had to wait.
+func TestReportOnNearlyFullDisksIsComplete(t *testing.T) {
+	faults := []string{"fulldisk", "crash", "lostreply", "switch", "force"}
+	wanted, reached := tier.Size(2, 20), 0
+	for seed := uint64(1); seed < 10_000 && reached < wanted; seed++ {
+		if !reportLacksRoom(seed) {
+			continue
+		}
+		r := Run(Config{Seed: seed, Sites: true, Steps: 2 * DefaultSteps, Faults: faults})
+		for _, v := range r.Violations {
+			t.Errorf("seed %d: %s", seed, v)
+		}
+		if r.Hits["reports that wait for room"] > 0 {
+			reached++
+		}
+	}
+	if reached < wanted {
+		t.Errorf("only %d runs had a report that waited for room", reached)
+	}
+}

@@ -52,6 +52,8 @@ type knobs struct {
 
 	backlogs      bool // see backlogs.go
 	releasesForks bool // a promoted unit stops keeping the messages of its fork point before the old site reports
+
+	reportLacksRoom bool // see report_room.go
 }
 
 func newKnobs(cfg Config) knobs {
@@ -74,6 +76,7 @@ func newKnobs(cfg Config) knobs {
 	k.minFoldLanes = pick(newStream(cfg.Seed, "folds"), []int{2, 5})
 	k.turnThreshold = pick(newStream(cfg.Seed, "turns"), []int64{1, 1, 0})
 	k.releasesForks = cfg.Seed%5 == 0
+	k.reportLacksRoom = reportLacksRoom(cfg.Seed)
 	k.headers = newStream(cfg.Seed, "headers").chance(50)
 	k.sqs = newStream(cfg.Seed, "sqs").chance(70)
 	k.deadLettersExplicitly = newStream(cfg.Seed, "given up").chance(50)

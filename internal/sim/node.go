@@ -11,6 +11,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/raft/set"
+	"github.com/opencmq/cmq/internal/site/reconcile"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/datadir"
 	"github.com/opencmq/cmq/internal/store/segment"
@@ -184,7 +185,7 @@ func (n *node) start() {
 	}
 	n.revertTable()
 	if n.w.pair != nil {
-		n.fenceState = fenceState{connections: map[*node]*connection{}}
+		n.fenceState = fenceState{connections: map[*node]*connection{}, waitlist: new(reconcile.Waitlist)}
 		n.after(0, n.maintainFence)
 		n.markChanged()
 	}
@@ -244,6 +245,9 @@ func (n *node) watchSpace() {
 	n.after(spaceInterval, n.watchSpace)
 }
 
+// softFree is the soft watermark of a simulated disk.
+const softFree = 128 << 10
+
 // checkSpace returns how full the disk is. The watermarks are scaled down like the simulated disks.
 func (n *node) checkSpace() (level set.Space, free uint64) {
 	space, err := n.fs.Space("/")
@@ -251,7 +255,7 @@ func (n *node) checkSpace() (level set.Space, free uint64) {
 	case err != nil:
 	case space.Free < 48<<10:
 		level = set.SpaceHard
-	case space.Free < 128<<10:
+	case space.Free < softFree:
 		level = set.SpaceSoft
 	}
 	return level, space.Free

@@ -246,5 +246,8 @@ func (w *world) engineConfig(p *replica) engine.Config {
 			}
 		},
 		OnJob: func(shard api.ShardID) { w.jobRunners.notify(p, shard) },
+
+		ReportBudget:     n.newReportBudget(),
+		FewReportEntries: w.knobs.fewReportEntries(),
 	}
 }

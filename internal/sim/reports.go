@@ -25,17 +25,32 @@ func (s *site) hasUnreported() bool {
 
 // reportDemoted writes the reconciliation report for all such placement units of the site.
 func (c *siteTask) reportDemoted(ctx context.Context) {
+	var demoted []api.MirrorStatus
 	for _, set := range c.site.setIDs() {
-		demoted, _ := reconcile.Unreported(ctx, func(ctx context.Context, req api.Request) (*api.Reply, error) { return c.do(ctx, set, req) })
-		for _, status := range demoted {
-			if c.w.knobs.releasesForks {
-				c.releaseForkMessages(ctx, status.PlacementUnit)
-			}
-			if err := reconcile.Report(ctx, c, status); err != nil && ctx.Err() == nil {
-				c.w.trace.logf(c.w.now, "node %d fails to list %d: %v", c.node.id, status.PlacementUnit, err)
-				c.w.stats.hit("lists begun again")
-				return
-			}
+		at := func(ctx context.Context, req api.Request) (*api.Reply, error) { return c.do(ctx, set, req) }
+		list, _ := reconcile.Unreported(ctx, at)
+		demoted = append(demoted, list...)
+	}
+	if ctx.Err() != nil || len(demoted) == 0 {
+		return
+	}
+	c.site.other.maybeNearlyFill()
+	waitlist := c.node.waitlist
+	waitlist.BeginRound(ctx, c, demoted, c.w.now)
+	for _, status := range demoted {
+		if c.w.knobs.releasesForks {
+			c.releaseForkMessages(ctx, status.PlacementUnit)
+		}
+		switch err := waitlist.Report(ctx, c, status, c.w.now); {
+		case ctx.Err() != nil:
+			return
+		case errors.Is(err, api.ErrDiskFull):
+			c.w.stats.hit("reports that wait for room")
+		case err != nil:
+			c.w.trace.logf(c.w.now, "node %d fails to list %d: %v", c.node.id, status.PlacementUnit, err)
+			c.w.stats.hit("lists begun again")
+			return
+		default:
 			c.w.settleSoon(c.site.other)
 		}
 	}

@@ -31,6 +31,8 @@ type site struct {
 	unlinkConfirmed   bool          // an operator has confirmed to "cmq site unlink" that the other site is stopped
 	peerReportEmptyAt time.Duration // it has unlinked, and up to this time the other site had no uncertain messages
 	lastExport        time.Duration // when the operator last exported its whole report
+
+	nextNearlyFull time.Duration // maybeNearlyFill does nothing before this time
 }
 
 // addSite creates one of the clusters with which a run starts.
