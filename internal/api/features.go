@@ -34,3 +34,6 @@ const FeatureFairness = SharedLevel(Level10)
 
 // FeatureSkippedGroups: Replay.Skip, ReplayPage.Skips, and the skipped groups of a replay in a shard's snapshot.
 const FeatureSkippedGroups = SharedLevel(Level10)
+
+// FeatureTLSByDefault: a certificate alone makes a node require TLS. With older data, tls.required must be written.
+const FeatureTLSByDefault = ClusterLevel(Level10)

@@ -82,7 +82,7 @@ func StartNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 		PeerTLS:          c.Peer.TLS,
 		Certificate:      credentials.PeerFiles(c),
 		ClientTLS:        tlsconn.Files{Cert: c.TLS.CertFile, Key: c.TLS.KeyFile, ClientCA: c.TLS.ClientCAFile},
-		TLSRequired:      c.TLS.Required,
+		TLSRequired:      c.TLS.RefusesPlaintext(),
 		AdminTLSRequired: c.TLS.AdminRequired,
 		HTTP:             o.Listeners.HTTP,
 		TCP:              o.Listeners.TCP,
@@ -151,6 +151,9 @@ func StartNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 			effective.Peer.TLS = peerTLS
 			return effective.Shared()
 		},
+	}
+	if o.Cluster == nil { // cmq dev accepts any key
+		options.CheckFirstKey = c.CheckFirstKey
 	}
 	if m := o.InMemory; m != nil {
 		server, err := testserver.Start(testserver.Config{Node: options, AnyAWSKey: o.AnyAWSKey, PublicAdmin: m.PublicAdmin, AfterReset: m.AfterReset})

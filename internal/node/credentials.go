@@ -35,6 +35,7 @@ func (n *Node) protections() (settings []string) {
 	for _, s := range shared {
 		switch s.Name {
 		case "peer.tls", drift.StorageEncryption: // the credentials and the key turn these on
+		case drift.TLSRequired: // added above; false is no protection, although it is not the default
 		case "cluster.secret_file", "peer.cert_file", "peer.ca_file":
 			add(s.Name, peerTLS && !s.Default)
 		case "storage.key_file", "storage.key_command":

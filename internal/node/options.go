@@ -60,6 +60,9 @@ type Options struct {
 	Key        api.AccessKey
 	// KeyIDAt and KeySecretAt name the sources of Key's ID and secret, for messages. Empty means "the configuration".
 	KeyIDAt, KeySecretAt string
+	// CheckFirstKey returns an error if a new cluster must not begin with Key. It is nil for development and tests,
+	// whose weak keys are neither refused nor reported.
+	CheckFirstKey func() error
 
 	Secret *secret.Ring // the cluster secret; nil if there is none
 	// Certificate authenticates this node to its peers, instead of Secret or in addition to it. It may be zero. The files are

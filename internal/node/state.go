@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/process"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/observe/monitor"
 )
 
@@ -65,6 +66,8 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		out.ClientCertificateBegins, out.ClientCertificateExpires = new(n.certs.Client.NotBefore()), new(n.certs.Client.Expires())
 	}
 	out.ClientCertificateOptional = n.opt.ClientTLS.ClientCA != "" && !n.opt.TLSRequired
+	out.TLSOptional = n.certs.Client != nil && !n.opt.TLSRequired
+	out.WeakKey = n.hasWeakKey(table, out.Now)
 	out.LastBackup = adminapi.LastBackupAt(table.Backups().Last, out.Now)
 	out.AdminTLS = n.certs.Client != nil
 	out.FailingIssuers = n.failingIssuers()
@@ -107,6 +110,23 @@ func nextExpiry(table *meta.Table, now time.Time) (next *time.Time) {
 		}
 	}
 	return next
+}
+
+// hasWeakKey reports whether a usable key has a secret that a new cluster would refuse. Only the first account can have
+// one, because the cluster generates all keys except the first.
+func (n *Node) hasWeakKey(table *meta.Table, now time.Time) bool {
+	if n.opt.CheckFirstKey == nil {
+		return false
+	}
+	for _, k := range table.Keys() {
+		if k.Owner != n.opt.Key.Owner || k.Expired(now) || !table.Usable(k) {
+			continue
+		}
+		if plain, ok := n.vault.Key(k); ok && secret.AccessKeyWeakness(plain.Secret) != "" {
+			return true
+		}
+	}
+	return false
 }
 
 const (

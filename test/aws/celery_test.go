@@ -18,6 +18,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/test/support/cluster"
 	"github.com/opencmq/cmq/test/support/loopback"
+	"github.com/opencmq/cmq/test/support/proxies"
 )
 
 const celeryWorker = "celery --app jobs worker --concurrency 2"
@@ -133,7 +134,7 @@ func restartLeader(c *cluster.Cluster, set uint64) {
 func startLoadBalancer(t *testing.T, c *cluster.Cluster) string {
 	addr, err := loopback.Reserve()
 	require.NoError(t, err)
-	return startHAProxy(t, c, addr, codeBlocks(t, "docs/operate/cluster.md", "A balancer", 1)[0])
+	return startHAProxy(t, c, addr, proxies.WithoutTLS(codeBlocks(t, "docs/operate/cluster.md", "A balancer", 1)[0]))
 }
 
 // startHAProxy replaces the manual's addresses in a configuration, runs HAProxy on addr, and returns addr.

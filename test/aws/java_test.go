@@ -123,7 +123,7 @@ func startWithTLS(s *shell, binary, issuer string) (c *cluster.Cluster, endpoint
 	s.run(fmt.Sprintf("%q cert ca; %[1]q cert server %s", binary, host))
 	s.run("keytool -importcert -noprompt -file ca.pem -storetype jks -keystore trusted.jks -storepass changeit")
 	c = startWithRole(s.t, binary, 3, "url: '"+issuer+"'", "pod",
-		fmt.Sprintf("tls: {cert_file: %s/server.pem, key_file: %[1]s/server-key.pem}", s.dir))
+		fmt.Sprintf("tls: {cert_file: %s/server.pem, key_file: %[1]s/server-key.pem, required: false}", s.dir))
 	c.Run("user", "grant", "orders", "manager", "--topic", "*")
 
 	config := codeBlocks(s.t, "docs/operate/proxy.md", "HAProxy for TLS and the TCP protocol", 1)[0]

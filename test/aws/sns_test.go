@@ -90,7 +90,8 @@ func testSNSValidator(t *testing.T, c *cluster.Cluster, s *shell, prefix string)
 	s.run(fmt.Sprintf("%q cert ca; %[1]q cert server %s", n.Binary, host))
 	c.Kill(n)
 	c.Edit(n, func(yaml string) string {
-		return yaml + fmt.Sprintf("\ntls: {cert_file: %s/server.pem, key_file: %[1]s/server-key.pem}\n", s.dir)
+		const tls = "\ntls: {cert_file: %s/server.pem, key_file: %[1]s/server-key.pem, required: false}\n"
+		return yaml + fmt.Sprintf(tls, s.dir)
 	})
 	c.Start(n)
 	c.WaitReady(n)

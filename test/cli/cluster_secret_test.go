@@ -36,7 +36,8 @@ func TestClusterSecret(t *testing.T) {
 	code, _, errs = call(t, "", "", "cluster", "secret", path, "x")
 	require.Equal(t, exit.Usage, code)
 	require.Contains(t, errs, `unexpected argument "x"`)
-	code, _, errs = call(t, "", "", "server", "--check-config", "--auth-secret-id=a", "--auth-secret-key=b", "--cluster-secret-file", path, "--data-dir",
+	code, _, errs = call(t, "", "", "server", "--check-config", "--auth-secret-id=a", "--auth-secret-key", firstSecret,
+		"--cluster-secret-file", path, "--data-dir",
 		filepath.Dir(path))
 	require.NotEqual(t, exit.OK, code)
 	require.Contains(t, errs, "--cluster-secret-file: cluster.secret_file "+path+" is inside the data directory")

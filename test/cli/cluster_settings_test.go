@@ -36,7 +36,7 @@ func TestNodeWithOtherSettingsIsShownAndRefused(t *testing.T) {
 			started <- o.Listeners.Ports(&o.Config)
 			return cli.StartNode(ctx, o)
 		}
-		a := &app.App{Stdout: new(syncBuffer), Stderr: new(syncBuffer), Environ: []string{"CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
+		a := &app.App{Stdout: new(syncBuffer), Stderr: new(syncBuffer), Environ: withFirstKey()}
 		args = append([]string{"server", "--data-dir", t.TempDir(), "--storage-segment-bytes", "1MiB", "--http-addr", "127.0.0.1:0", "--tcp-addr", "off",
 			"--admin-addr", "127.0.0.1:0", "--peer-addr", peer}, args...)
 		go func() { ended <- cli.Run(ctx, a, start, args) }()

@@ -85,7 +85,7 @@ func TestWhileAClusterWaitsForItsNodes(t *testing.T) {
 	defer away.Close()
 	go closeAll(away)
 	started := make(chan servercmd.NodeAddrs, 1)
-	a := &app.App{Stdout: new(syncBuffer), Stderr: errs, Environ: []string{"CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
+	a := &app.App{Stdout: new(syncBuffer), Stderr: errs, Environ: withFirstKey()}
 	start := func(ctx context.Context, o servercmd.NodeOptions) (servercmd.Process, error) {
 		started <- o.Listeners.Ports(&o.Config)
 		return cli.StartNode(ctx, o)

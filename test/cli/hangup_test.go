@@ -71,7 +71,7 @@ func TestServerReloads(t *testing.T) {
 	var o servercmd.NodeOptions
 	var stopTimeout time.Duration
 	errs, code := newStderrWatcher(), make(chan int)
-	a := &app.App{Stdout: new(syncBuffer), Stderr: errs, Environ: []string{"CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
+	a := &app.App{Stdout: new(syncBuffer), Stderr: errs, Environ: withFirstKey()}
 	start := func(_ context.Context, given servercmd.NodeOptions) (servercmd.Process, error) {
 		o = given
 		return &fakeNode{options: o, failed: make(chan struct{}), stop: func(ctx context.Context) error {
@@ -108,7 +108,7 @@ func TestServerRemembersUnreadableKeys(t *testing.T) {
 	require.NoError(t, os.WriteFile(key, []byte(secret.New()), 0o600))
 	var o servercmd.NodeOptions
 	errs, code := newStderrWatcher(), make(chan int)
-	a := &app.App{Stdout: new(syncBuffer), Stderr: errs, Environ: []string{"CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
+	a := &app.App{Stdout: new(syncBuffer), Stderr: errs, Environ: withFirstKey()}
 	start := func(_ context.Context, given servercmd.NodeOptions) (servercmd.Process, error) {
 		o = given
 		return &fakeNode{options: o, failed: make(chan struct{}), stop: func(context.Context) error { return nil }}, nil

@@ -39,7 +39,7 @@ func TestServerNotifiesTheServiceManager(t *testing.T) {
 	socket, next := serviceManager(t)
 	dir := filepath.Join(t.TempDir(), "d")
 	node := &fakeNode{failed: make(chan struct{}), ready: make(chan struct{})}
-	a := &app.App{Stdout: new(syncBuffer), Stderr: new(syncBuffer), Environ: []string{"NOTIFY_SOCKET=" + socket, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
+	a := &app.App{Stdout: new(syncBuffer), Stderr: new(syncBuffer), Environ: withFirstKey("NOTIFY_SOCKET=" + socket)}
 	start := func(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, error) {
 		node.options = o
 		return node, nil
@@ -60,7 +60,8 @@ func TestServerNotifiesTheServiceManager(t *testing.T) {
 
 // TestServerRunsWithoutAServiceManager checks that a missing notification socket does not keep the node from serving.
 func TestServerRunsWithoutAServiceManager(t *testing.T) {
-	code, errs := runServer(t, []string{"NOTIFY_SOCKET=/nowhere/notify", "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}, "--data-dir", filepath.Join(t.TempDir(), "d"))
+	environ := withFirstKey("NOTIFY_SOCKET=/nowhere/notify")
+	code, errs := runServer(t, environ, "--data-dir", filepath.Join(t.TempDir(), "d"))
 	require.Equal(t, exit.OK, code, errs)
 	require.Contains(t, errs, "NOTIFY_SOCKET")
 }

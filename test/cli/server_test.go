@@ -18,6 +18,14 @@ import (
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
 
+// firstSecret is long enough for a new cluster.
+const firstSecret = "secret-of-the-first-key"
+
+// withFirstKey returns an environment with the given variables and the first access key of a server.
+func withFirstKey(variables ...string) []string {
+	return append(variables, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY="+firstSecret)
+}
+
 // runServer runs cmq server with a fake node, stops it when it is ready, and returns its log.
 func runServer(t *testing.T, environ []string, args ...string) (code int, errs string) {
 	t.Helper()
@@ -36,8 +44,9 @@ func runServer(t *testing.T, environ []string, args ...string) (code int, errs s
 // server says so.
 func TestServerReportsWhichKeyIsUsed(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cmq.yaml")
-	require.NoError(t, os.WriteFile(file, []byte("auth: {secret_id: mine, secret_key: own}\n"), 0o600))
-	environ, args := []string{"CMQ_SECRET_ID=other", "CMQ_SECRET_KEY=foreign"}, []string{"--config", file, "--data-dir", filepath.Join(t.TempDir(), "d")}
+	require.NoError(t, os.WriteFile(file, []byte("auth: {secret_id: mine, secret_key: secret-in-the-file}\n"), 0o600))
+	environ := withFirstKey()
+	args := []string{"--config", file, "--data-dir", filepath.Join(t.TempDir(), "d")}
 	const says = "cmq.yaml:1 is ignored, because the environment has CMQ_SECRET_ID and CMQ_SECRET_KEY"
 	code, errs := runServer(t, environ, args...)
 	require.Equal(t, exit.OK, code, errs)
@@ -52,7 +61,7 @@ func TestServerReportsWhichKeyIsUsed(t *testing.T) {
 // TestOneClusterInADirectory: cmq dev and cmq server have the same default directory, and neither bootstraps a cluster beside that
 // of the other.
 func TestOneClusterInADirectory(t *testing.T) {
-	key := []string{"CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}
+	key := withFirstKey()
 	dir := t.TempDir()
 	code, r := runDev(t, func(*devRun) { sendInterrupt(t) }, "--data-dir", dir)
 	require.Equal(t, exit.OK, code, r.errs.String())

@@ -161,7 +161,8 @@ func TestBuiltInAlarms(t *testing.T) {
 	s.cmq("cert ca")
 	s.cmq("cert server localhost")
 	s.Cluster = start(t, cluster.Options{Config: fmt.Sprintf(
-		"monitor: {interval: 1s}\nstorage: {segment_bytes: 1MiB}\ntls: {cert_file: %s/server.pem, key_file: %[1]s/server-key.pem}", s.dir)})
+		"monitor: {interval: 1s}\nstorage: {segment_bytes: 1MiB}\n"+
+			"tls: {cert_file: %s/server.pem, key_file: %[1]s/server-key.pem, required: false}", s.dir)})
 	s.via = s.Nodes[0]
 	renew := func(days int) {
 		s.cmq("cert server localhost --days %d", days)

@@ -35,7 +35,10 @@ func balancers(t *testing.T) []balancer {
 	recipe := func(page, heading string) string { return proxies.Recipe(t, "operate/"+page, heading) }
 	service, byProbe := serviceModel(t)
 	return []balancer{
-		{"HAProxy, HTTP", proxies.HAProxy, recipe("cluster.md", "A balancer"), 8010, false, true, byHealthCheck},
+		{
+			"HAProxy, HTTP", proxies.HAProxy, proxies.WithoutTLS(recipe("cluster.md", "A balancer")),
+			8010, false, true, byHealthCheck,
+		},
 		{
 			"HAProxy, TCP", proxies.HAProxy, recipe("proxy.md", "HAProxy for TLS and the TCP protocol"),
 			8020, true, false, byHealthCheck,

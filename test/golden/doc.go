@@ -80,3 +80,6 @@
 // With -programs DIR it uses DIR/cmq-0.9.0 and so on. The digests of a new record come from the code that runs this
 // command, so run it before a change of the state machines, not after.
 package golden
+
+// OldSecretKey is the secret of the first access key in the archives up to release 0.9.0. A new cluster refuses it.
+const OldSecretKey = "e2eSecret"

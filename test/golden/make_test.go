@@ -109,6 +109,7 @@ func makeRelease(t *testing.T) {
 			}
 			run := func(t *testing.T) {
 				m := &maker{t: t, ctx: t.Context(), binary: binary, dir: t.TempDir(), r: &record{Release: *release, Commit: *commit}}
+				m.r.SecretKey = cluster.SecretKey
 				scene.play(m)
 				m.save(filepath.Join(into, name))
 			}

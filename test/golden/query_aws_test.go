@@ -16,7 +16,7 @@ import (
 const emptyResponse = "empty"
 
 func (at addresses) aws() awsclient.Client {
-	return awsclient.Client{Addr: at.http, KeyID: cluster.SecretID, Secret: cluster.SecretKey, Now: at.now}
+	return awsclient.Client{Addr: at.http, KeyID: cluster.SecretID, Secret: at.firstKey().Secret, Now: at.now}
 }
 
 // callAWS runs a query that has a service, a link or a delivery. It decodes values that are JSON objects, such as envelopes, so that their members

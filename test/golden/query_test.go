@@ -4,6 +4,7 @@ package golden
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -73,6 +74,11 @@ type addresses struct {
 	http, admin string
 	now         func() time.Time
 	subscriber  *subscriber // that the node reaches at record.Subscriber
+	secretKey   string      // of the first access key; empty: cluster.SecretKey
+}
+
+func (at addresses) firstKey() accessKey {
+	return accessKey{ID: cluster.SecretID, Secret: cmp.Or(at.secretKey, cluster.SecretKey)}
 }
 
 func params(namesAndValues ...string) (all []client.Param) {
@@ -118,7 +124,7 @@ func (q *query) run(ctx context.Context, at addresses) (response any, err error)
 }
 
 func (q *query) callClient(ctx context.Context, at addresses) (any, error) {
-	key := accessKey{ID: cluster.SecretID, Secret: cluster.SecretKey}
+	key := at.firstKey()
 	if q.Key != nil {
 		key = *q.Key
 	}

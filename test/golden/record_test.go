@@ -29,6 +29,8 @@ type record struct {
 	Tasks    tasks      `json:"tasks"`
 	Answers  []answer   `json:"answers"`
 
+	SecretKey string `json:"secretKey,omitempty"` // of the first access key; empty: OldSecretKey
+
 	// From level 2 on:
 	Queries []query `json:"queries,omitempty"`
 	Backup  bool    `json:"backup,omitempty"` // the archive has a backup of the same state, in backupDir

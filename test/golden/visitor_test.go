@@ -3,6 +3,7 @@
 package golden
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,9 +120,12 @@ func (v *visitor) start(at int64) {
 // startNodes starts all nodes and does not wait for them.
 func (v *visitor) startNodes(at int64) {
 	v.clock.goTo(at)
+	secretKey := cmp.Or(v.r.SecretKey, OldSecretKey)
 	v.nodes = nodetest.Launch(v.t, v.r.Nodes, v.onSockets, nodetest.AllowLoopback, func(o *node.Options) {
 		o.FS, o.DataDir, o.Cluster, o.Clock = vfs.OS(), v.dirOf(int(o.ID)), v.r.Cluster, v.clock
-		o.Key.ID, o.Key.Secret, o.Issuers = cluster.SecretID, cluster.SecretKey, v.issuers()
+		o.Key.ID = cluster.SecretID
+		o.Key.Secret = secretKey
+		o.Issuers = v.issuers()
 		o.Secret, o.Storage.Keys = v.keys(secretFile), v.keys(storageKeyFile)
 		o.Site, o.Link, o.LeaseTerm = v.site, v.link, leaseTerm
 		o.KeepUsage, o.KeepAudit, o.DialEndpoint = retention, retention, v.net.Dial
@@ -129,6 +133,7 @@ func (v *visitor) startNodes(at int64) {
 	first := v.nodes.Node(1).Options
 	v.at = addresses{
 		http: first.HTTP.Addr().String(), admin: first.Admin.Addr().String(), now: v.clock.Now, subscriber: &v.subscriber,
+		secretKey: secretKey,
 	}
 }
 
@@ -175,7 +180,7 @@ func (v *visitor) connect() {
 		require.NoError(v.t, n.Ready(ctx))
 	}
 	var err error
-	v.c, err = client.New("http://"+v.at.http, cluster.SecretID, cluster.SecretKey, client.WithClock(v.clock.Now))
+	v.c, err = client.New("http://"+v.at.http, cluster.SecretID, v.at.secretKey, client.WithClock(v.clock.Now))
 	require.NoError(v.t, err)
 	const page = 50
 	for offset, total := 0, 1; offset < total; offset += page {

@@ -41,7 +41,8 @@ func TestOperate(t *testing.T) {
 		}
 	}
 	etc := t.TempDir()
-	s := newShell(t, build(t), append(places, "/etc/cmq", etc)...)
+	places = append(places, "/etc/cmq", etc, "10.0.0.1 10.0.0.2 10.0.0.3", loopback.Host()+" 10.0.0.2 10.0.0.3")
+	s := newShell(t, build(t), places...)
 	for _, l := range taken {
 		require.NoError(t, l.Close())
 	}

@@ -67,7 +67,7 @@ func startServer(t *testing.T, config string, requireTLS bool) *server {
 	s := new(server)
 	if requireTLS {
 		s.createCertificates(t)
-		config += fmt.Sprintf("tls: {cert_file: %[1]s/server.pem, key_file: %[1]s/server-key.pem, required: true}\n", s.certificates)
+		config += fmt.Sprintf("tls: {cert_file: %[1]s/server.pem, key_file: %[1]s/server-key.pem}\n", s.certificates)
 	}
 	s.cluster = cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1, Config: config + "storage: {segment_bytes: 1MiB}"})
 	s.Node = s.cluster.Nodes[0]
@@ -78,6 +78,9 @@ func (s *server) createCertificates(t *testing.T) {
 	s.certificates = t.TempDir()
 	runCommand(t, "cert", "ca", "--dir", s.certificates)
 	runCommand(t, "cert", "server", loopback.Host(), "cmq.example.com", "--dir", s.certificates)
+	combine := exec.CommandContext(t.Context(), "sh", "-c", "umask 077; cat server.pem server-key.pem > haproxy.pem")
+	combine.Dir = s.certificates
+	require.NoError(t, combine.Run())
 	authority, err := os.ReadFile(filepath.Join(s.certificates, "ca.pem"))
 	require.NoError(t, err)
 	s.clientTLS = &tls.Config{RootCAs: x509.NewCertPool()}

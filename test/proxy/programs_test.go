@@ -55,6 +55,9 @@ func reserve(t *testing.T) string {
 
 // startHAProxy returns when the health check of every server has succeeded. Until its first check, HAProxy assumes that a server is up.
 func startHAProxy(t *testing.T, s *server, config string) frontend {
+	if s.clientTLS == nil {
+		config = proxies.WithoutTLS(config)
+	}
 	config, front := s.localize(t, config)
 	stats := reserve(t)
 	awaitListening(t, front, proxies.HAProxy(t, "    stats socket ipv4@"+stats+"\n"+config))

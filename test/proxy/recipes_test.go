@@ -30,6 +30,7 @@ func TestRecipesForClients(t *testing.T) {
 		requireTLS          bool
 	}{
 		{"HAProxy in mode http", "operate/cluster.md", "A balancer", startHAProxy, trustProxy, false},
+		{"HAProxy in mode http with TLS", "operate/cluster.md", "A balancer", startHAProxy, trustProxy, true},
 		{"HAProxy in mode tcp", "operate/proxy.md", passThrough, startHAProxy, proxyProtocol, false},
 		{"HAProxy with tls.required", "operate/proxy.md", passThrough, startHAProxy, proxyProtocol, true},
 		{"nginx", "operate/proxy.md", "nginx", startNginx, trustProxy, false},

@@ -30,6 +30,7 @@ func startBelowFloor(t *testing.T, site int) *cluster.Cluster {
 	o := cluster.Options{Binary: olderProgram, Site: site, Config: settings}
 	if olderProgram == "" {
 		o.Binary, _ = binaries(t)
+		o.SecretKey = golden.OldSecretKey
 		dir := golden.Unpack(t, "../golden/testdata/"+api.Level(api.FloorLevel-1).Release()+"/cluster-killed.tar.gz")
 		o.Dir = func(id int) string { return filepath.Join(dir, fmt.Sprint("node", id)) }
 	}

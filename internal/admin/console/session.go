@@ -263,6 +263,10 @@ func (v *pageRequest) askToSignIn(why string) {
 // AcceptsKeys reports whether people can sign in with an access key.
 func (v *pageRequest) AcceptsKeys() bool { return !v.config.NoKeySignIn }
 
+// Unencrypted reports whether what the user types would cross a network without TLS. It judges by the browser's address
+// for the console, because a container sees even a local browser as remote.
+func (v *pageRequest) Unencrypted() bool { return !v.usesTLS() && !proxy.IsLoopbackHost(v.r.Host) }
+
 func (v *pageRequest) signIn() {
 	form := &signInForm{Next: v.r.FormValue("next"), ID: strings.TrimSpace(v.r.FormValue("id")), Operator: v.formValue("operator") != ""}
 	if v.config.NoKeySignIn {

@@ -54,8 +54,12 @@ type State struct {
 	// if there is no certificate.
 	ClientCertificateExpires *time.Time `json:"clientCertificateExpires,omitempty"`
 	ClientCertificateBegins  *time.Time `json:"clientCertificateBegins,omitempty"`
-	// ClientCertificateOptional is set if the node has tls.client_ca_file without tls.required.
+	// ClientCertificateOptional is set if the node has tls.client_ca_file, but tls.required is false.
 	ClientCertificateOptional bool `json:"clientCertificateOptional,omitempty"`
+	// TLSOptional is set if the node has a certificate, but tls.required is false.
+	TLSOptional bool `json:"tlsOptional,omitempty"`
+	// WeakKey is set if a usable access key has a secret that a new cluster would refuse.
+	WeakKey bool `json:"weakKey,omitempty"`
 	// AdminTLS is set if the node's admin address accepts TLS.
 	AdminTLS bool `json:"adminTls,omitempty"`
 	// KeyExpires is when the next access key expires, or nil if none will.

@@ -55,6 +55,10 @@ type Site struct {
 // StorageEncryption is the setting whose value, on or off, says whether a node encrypts its files.
 const StorageEncryption = "storage.encryption"
 
+// TLSRequired is the setting whose value says whether a node refuses clients without TLS. It counts as Default only if
+// it is not written and the node has no certificate.
+const TLSRequired = "tls.required"
+
 // Unencrypted lists the nodes that have reported their settings, and do not encrypt their files.
 func (s Site) Unencrypted() (nodes []api.NodeID) {
 	for _, n := range s.Nodes {

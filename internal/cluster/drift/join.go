@@ -42,9 +42,12 @@ func JoinConfig(j Joiner, from Node) adminapi.NodeConfig {
 	}
 	file.set("peer.addr", fmt.Sprintf("%q", listen))
 	file.set("peer.advertise", fmt.Sprintf("%q", at(j.Port)))
-	// The default is the loopback address, which clients on other machines cannot reach.
-	file.set("http.addr", fmt.Sprintf("%q", at("7670")))
-	file.set("tcp.addr", fmt.Sprintf("%q", at("7671")))
+	// Without a certificate or tls.required: false, a node must keep the default addresses, which are on loopback.
+	undecided := slices.ContainsFunc(from.Settings, func(s Setting) bool { return s.Name == TLSRequired && s.Default })
+	if !undecided || net.ParseIP(j.Host).IsLoopback() {
+		file.set("http.addr", fmt.Sprintf("%q", at("7670")))
+		file.set("tcp.addr", fmt.Sprintf("%q", at("7671")))
+	}
 	file.set("admin.addr", fmt.Sprintf("%q   # only operators and monitoring should reach it", at("7673")))
 
 	steps := []string{}

@@ -113,12 +113,29 @@ func (m *Member) decideBootstrap(ctx context.Context) (promised datadir.Number, 
 	if why := m.existingCluster(ctx); why != "" {
 		return self.Promise, bootstrap.Decision{Reason: why}
 	}
+	if why := m.maybeStopForKey(); why != "" {
+		return self.Promise, bootstrap.Decision{Reason: why}
+	}
 	plan, err := m.proposeBootstrap()
 	if err != nil {
 		return self.Promise, bootstrap.Decision{Reason: err.Error()}
 	}
 	nodes, refused = m.askSeeds(ctx, plan)
 	return plan.Cluster, plan.AfterPromises(&self, nodes, refused)
+}
+
+// maybeStopForKey stops the node if a new cluster must not begin with its key, and returns the reason or "". Every node
+// of a bootstrap calls it, because the first leader of set 0 stores its own key.
+func (m *Member) maybeStopForKey() (why string) {
+	if m.cfg.CheckKey == nil {
+		return ""
+	}
+	err := m.cfg.CheckKey()
+	if err == nil {
+		return ""
+	}
+	m.cfg.Fail(err)
+	return fmt.Sprintf("a new cluster cannot begin with the access key of node %d; see that node's log", m.cfg.Self)
 }
 
 // proposeBootstrap durably records and returns this node's plan for a new cluster. After a restart it returns the same plan.
@@ -185,6 +202,9 @@ func (m *Member) promiseBootstrap(q *bootstrap.Request) (why string) {
 	err := m.cfg.Identity.Update(func(id *datadir.Identity) bool {
 		self := m.bootstrapInfo()
 		why = bootstrap.CheckPlan(&self, &q.From, q.Plan)
+		if why == "" {
+			why = m.maybeStopForKey()
+		}
 		if why != "" {
 			return false
 		}

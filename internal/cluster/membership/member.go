@@ -34,7 +34,8 @@ type Config struct {
 	FirstBlock        api.IndexBlock
 	ReplicationFactor int
 	Key               api.AccessKey
-	KeyIDAt           string // the source of the key's ID, for the log
+	KeyIDAt           string       // the source of the key's ID, for the log
+	CheckKey          func() error // may be nil; an error stops the node before it agrees to a new cluster
 
 	Identity *datadir.IdentityStore
 	Network  *peers.Network

@@ -43,5 +43,11 @@ func TestFilesOfAnotherUser(t *testing.T) {
 	require.NoError(t, os.Chown(path, service, -1))
 	require.NoError(t, os.Chmod(path, 0o640))
 	_, err := secret.Read(path)
-	require.ErrorContains(t, err, "(mode 0640): chown root "+path+", and chmod 600 "+path)
+	require.ErrorContains(t, err, "(mode 0640): chmod 600 "+path, "the file must stay with the service's user")
+
+	require.NoError(t, os.Chown(path, 0, service))
+	require.NoError(t, os.Chmod(path, 0o644))
+	require.ErrorContains(t, secret.CheckPrivate(path), "(mode 0644): chmod 640 "+path)
+	require.NoError(t, os.Chmod(path, 0o640))
+	require.NoError(t, secret.CheckPrivate(path))
 }

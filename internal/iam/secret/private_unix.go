@@ -21,7 +21,10 @@ func checkPrivate(path string, st fs.FileInfo) error {
 		return nil
 	}
 	advice := "chmod 600 " + path
-	if self := os.Getuid(); ok && int(owner.Uid) != self { // after chmod alone, this user could no longer read the file
+	switch self := os.Getuid(); {
+	case byRoot && owner.Gid != 0: // the service reads the file through its group
+		advice = "chmod 640 " + path
+	case ok && self != 0 && int(owner.Uid) != self: // after chmod alone, this user could no longer read the file
 		advice = fmt.Sprintf("chown %s %s, and %s", userName(self), path, advice)
 	}
 	return fmt.Errorf("is readable by users other than its owner (mode %04o): %s. In Kubernetes, give the volume defaultMode: 0400, and the pod an fsGroup; in Docker, give the secret mode: 0400", mode, advice)

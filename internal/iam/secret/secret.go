@@ -201,6 +201,19 @@ func resolved(path string) string {
 	return path
 }
 
+// CheckPrivate returns an error, with the cure, if other users can read a file with a secret. It accepts a path that
+// names no regular file, because the code that reads the file reports that.
+func CheckPrivate(path string) error {
+	st, err := os.Stat(path)
+	if err != nil || !st.Mode().IsRegular() {
+		return nil
+	}
+	if err := checkPrivate(path, st); err != nil {
+		return fmt.Errorf("%s %w", path, err)
+	}
+	return nil
+}
+
 func readFile(path string) (string, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {

@@ -27,6 +27,8 @@ type Agent struct {
 	Push     AgentPush `koanf:"push"`
 	Log      Log       `koanf:"log"`
 	Shutdown AgentStop `koanf:"shutdown"`
+
+	inline []File // see Config.inline
 }
 
 // AgentPush says where an agent delivers.
@@ -56,6 +58,7 @@ func LoadAgent(src Sources) (Agent, error) {
 	l := loader{keys: AgentKeys()}
 	a := DefaultAgent()
 	l.load(src, reflect.ValueOf(&a).Elem())
+	a.inline = l.inline
 	return a, l.allProblems(a.Validate())
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
@@ -34,7 +35,7 @@ func TestAgentLayers(t *testing.T) {
 	want := config.DefaultAgent()
 	want.Name, want.Endpoint, want.SecretID, want.SecretKey = "lab", []string{"http://b:1", "http://c:1"}, "AKIDa", "x"
 	want.Push.Allow, want.Log.Level, want.Shutdown.Deadline = []string{"10.1.0.0/16", "10.2.0.7", "fd00::/8"}, "debug", 5*time.Second
-	require.Empty(t, cmp.Diff(want, got))
+	require.Empty(t, cmp.Diff(want, got, cmpopts.IgnoreUnexported(config.Agent{})))
 }
 
 // TestRepeatedFlagsOfLists checks, for agents and servers, that a repeated list flag does not silently replace the earlier value.

@@ -22,14 +22,3 @@ func TestEverySettingHasOneCompleteClass(t *testing.T) {
 		}
 	}
 }
-
-func TestClientCAWithoutRequiredTLSIsWarnedOf(t *testing.T) {
-	for required, want := range map[string]int{"false": 1, "true": 0} {
-		var warnings []string
-		_, err := Load(Sources{Warn: func(text string) { warnings = append(warnings, text) }, Environ: []string{
-			"CMQ_SECRET_ID=a", "CMQ_SECRET_KEY=b", "CMQ_TLS_CERT_FILE=c", "CMQ_TLS_KEY_FILE=k", "CMQ_TLS_CLIENT_CA_FILE=ca", "CMQ_TLS_REQUIRED=" + required,
-		}})
-		require.NoError(t, err)
-		require.Len(t, warnings, want)
-	}
-}

@@ -46,6 +46,8 @@ type Config struct {
 	Shutdown Shutdown `koanf:"shutdown"`
 
 	idAt, secretAt string
+	// inline has the secrets that are written in the configuration file, even if another source overrides them.
+	inline []File
 }
 
 // KeyFrom names the sources of the access key's ID and secret, such as a line of a file or a variable. A name is empty if the value
@@ -102,10 +104,18 @@ type Listener struct {
 type TLS struct {
 	CertFile     string `koanf:"cert_file" doc:"PEM file with the server certificate for clients, followed by its intermediate certificates. It enables https:// and tcps:// on the same ports as http:// and tcp://, and at the admin address. A changed file is reloaded within a minute, or at SIGHUP."`
 	KeyFile      string `koanf:"key_file" doc:"Private key of tls.cert_file."`
-	Required     bool   `koanf:"required" doc:"Refuse clients that do not use TLS. A load balancer may still request /readyz without TLS."`
-	ClientCAFile string `koanf:"client_ca_file" doc:"File with the CA certificates for mutual TLS. TLS clients then need a certificate signed by one of these authorities, in addition to their access key. Set tls.required too, or clients can connect without TLS. Empty: no client certificate is required."`
+	Required     *bool  `koanf:"required" doc:"true: refuse clients that do not use TLS; a load balancer may still request /readyz without TLS. false: accept them, for a private network or a proxy that ends TLS. Empty: a node with a certificate requires TLS, and a node without one listens for clients only on loopback."`
+	ClientCAFile string `koanf:"client_ca_file" doc:"File with the CA certificates for mutual TLS. TLS clients then need a certificate signed by one of these authorities, in addition to their access key. With tls.required: false, clients can avoid this check by connecting without TLS. Empty: no client certificate is required."`
 
 	AdminRequired bool `koanf:"admin_required" doc:"Refuse requests without TLS at the admin address, except /livez and /readyz."`
+}
+
+// RefusesPlaintext reports whether clients must use TLS.
+func (t *TLS) RefusesPlaintext() bool {
+	if t.Required != nil {
+		return *t.Required
+	}
+	return t.CertFile != ""
 }
 
 // Peers configures the connections between nodes.
@@ -158,8 +168,8 @@ func (s *SQS) AccountNumberMap() map[string]string {
 // Auth holds the initial access key of a new cluster, and the settings for verifying signatures.
 type Auth struct {
 	SecretID      string        `koanf:"secret_id" doc:"Id of the first access key of a new cluster. An existing cluster uses its stored keys, and the node logs a warning at startup if this key is not among them. Also read from CMQ_SECRET_ID."`
-	SecretKey     string        `koanf:"secret_key" doc:"Secret of the first access key. Also read from CMQ_SECRET_KEY." secret:"true"`
-	SecretKeyFile string        `koanf:"secret_key_file" doc:"File that holds the secret of the first access key, instead of auth.secret_key."`
+	SecretKey     string        `koanf:"secret_key" doc:"Secret of the first access key, with at least 16 characters. A configuration file that has it must be readable only by the node's user. Also read from CMQ_SECRET_KEY." secret:"true"`
+	SecretKeyFile string        `koanf:"secret_key_file" doc:"File that holds the secret of the first access key, instead of auth.secret_key; cmq cluster secret creates one. It must be readable only by the node's user."`
 	ClockSkew     time.Duration `koanf:"clock_skew" doc:"Maximum difference between the timestamp of a signed request and this node's clock. 0s: timestamps are not checked."`
 	HostAliases   []string      `koanf:"host_aliases" doc:"Additional host names (host or host:port, comma separated) that are accepted in request signatures, for nodes behind a proxy."`
 

@@ -229,7 +229,8 @@ func TestProblems(t *testing.T) {
 				`  cmq.yaml:6: cluster.nodes has an invalid peer address for node 1: "a" is not host:port`,
 				`  cmq.yaml:3: tcp.addr a:1 is also http.addr; each listener needs its own port`,
 				`  auth.secret_id is missing; choose one, for example AKID and some letters, and give it to the clients`,
-				`  auth.secret_key is missing; generate one with: openssl rand -hex 16`,
+				`  auth.secret_key is missing; generate one with: cmq cluster secret /etc/cmq/access.key, ` +
+					`copy that file to all nodes, and set auth.secret_key_file: /etc/cmq/access.key`,
 				`  --limits-request-bytes: limits.request_bytes is 1; give 65536 to 67108864 bytes`,
 				`  CMQ_SHUTDOWN_DEADLINE: shutdown.deadline is 1ms; give a duration from 1s to 1h`,
 				`  cmq.yaml:4: log.level is "wran"; give one of debug, info, warn, error; did you mean "warn"?`}, "\n"),

@@ -47,6 +47,9 @@ func Keys() []Key {
 	return keys
 }
 
+// IsBoolean reports whether the setting takes true or false.
+func (k *Key) IsBoolean() bool { return k.kind == reflect.Bool || k.kind == reflect.Pointer }
+
 var toFlagName = strings.NewReplacer(".", "-", "_", "-")
 
 func keysOf(v reflect.Value, prefix, about string, path []int) []Key {
@@ -96,6 +99,11 @@ func format(v reflect.Value) string {
 	switch x := v.Interface().(type) {
 	case time.Duration:
 		return shortDuration(x)
+	case *bool:
+		if x == nil {
+			return ""
+		}
+		return strconv.FormatBool(*x)
 	case []string:
 		return strings.Join(x, ",")
 	case []oidc.Config:
@@ -172,11 +180,21 @@ func (k *Key) parse(field reflect.Value, raw any) error {
 		}
 		field.SetUint(uint64(n))
 	case bool:
-		b, err := strconv.ParseBool(text)
+		b, err := parseBool(text)
 		if err != nil {
-			return fmt.Errorf("%q is neither true nor false", text)
+			return err
 		}
 		field.SetBool(b)
+	case *bool:
+		if text == "" {
+			field.SetZero()
+			return nil
+		}
+		b, err := parseBool(text)
+		if err != nil {
+			return err
+		}
+		field.Set(reflect.ValueOf(&b))
 	case string:
 		if lower := strings.ToLower(text); slices.Contains(k.oneof, lower) {
 			text = lower
@@ -186,6 +204,14 @@ func (k *Key) parse(field reflect.Value, raw any) error {
 		panic("BUG: no parser for the type of " + k.Name)
 	}
 	return nil
+}
+
+func parseBool(text string) (bool, error) {
+	b, err := strconv.ParseBool(text)
+	if err != nil {
+		return false, fmt.Errorf("%q is neither true nor false", text)
+	}
+	return b, nil
 }
 
 // units are the suffixes that sizes accept.

@@ -63,10 +63,10 @@ func flags(fs *pflag.FlagSet, keys []Key) {
 		if len(k.oneof) > 0 {
 			text += " One of " + strings.Join(k.oneof, ", ") + "."
 		}
-		switch k.kind {
-		case reflect.Slice:
+		switch {
+		case k.kind == reflect.Slice:
 			fs.Var(&listFlag{text: k.Default}, k.Flag, text)
-		case reflect.Bool:
+		case k.IsBoolean():
 			fs.String(k.Flag, k.Default, text)
 			fs.Lookup(k.Flag).NoOptDefVal = "true"
 		default:
@@ -113,9 +113,7 @@ func load(src Sources, validate func(*Config) Problems) (Config, error) {
 	cfg := Default()
 	l.load(src, reflect.ValueOf(&cfg).Elem())
 	cfg.idAt, cfg.secretAt = KeyFrom(l.accessKey[:])
-	if cfg.TLS.ClientCAFile != "" && !cfg.TLS.Required && src.Warn != nil {
-		src.Warn("tls.client_ca_file is set, but tls.required is not, so a client without a certificate can connect without TLS; set tls.required: true")
-	}
+	cfg.inline = l.inline
 	return cfg, l.allProblems(validate(&cfg))
 }
 
@@ -167,7 +165,8 @@ type loader struct {
 	reported    map[string]bool   // keys and sections for which a problem has been reported
 	fileIgnored bool              // the file could not be used, so it is unknown which settings are really missing
 	problems    Problems
-	unknown     int // the number of unknown keys
+	unknown     int    // the number of unknown keys
+	inline      []File // see Config.inline
 
 	accessKey [locationCount]KeyLocation
 }
@@ -316,6 +315,9 @@ func (l *loader) walk(path, prefix string, m *yaml.Node) (duplicates bool) {
 				value = value.Alias
 			}
 			l.recordKeyPart(inFile, name, at, value.Value)
+			if l.isSecret(name, value.Value) {
+				l.inline = append(l.inline, File{name, path})
+			}
 		case section && value.Kind == yaml.MappingNode:
 			duplicates = l.walk(path, name+".", value) || duplicates
 		case section:

@@ -90,7 +90,10 @@ tcp:   {addr: "10.0.0.1:7671"}
 peer:  {addr: "10.0.0.1:7672"}
 auth:
   secret_id: AKIDshop
-  secret_key_file: /etc/cmq/secret
+  secret_key_file: /etc/cmq/access.key
+tls:
+  cert_file: /etc/cmq/server.pem
+  key_file: /etc/cmq/server-key.pem
 ` + "```" + `
 
 [Install](../operate/install.md) explains these settings step by step.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -30,6 +31,11 @@ func (c *Config) Shared() (list []drift.Setting) {
 				value = "on"
 			}
 			s.Value = value
+		}
+		if k.Name == drift.TLSRequired { // likewise; a new node gets it written, as it may receive data of an old level
+			value = strconv.FormatBool(c.TLS.RefusesPlaintext())
+			s.Value = value
+			s.Default = s.Default && c.TLS.CertFile == ""
 		}
 		s.Public = len(k.oneof) > 0 || k.kind != reflect.String && k.kind != reflect.Slice
 		switch {

@@ -1,10 +1,43 @@
 package config
 
-import "slices"
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/base/vfs"
+	"github.com/opencmq/cmq/internal/store/datadir"
+)
 
 // LoadForStart is Load for a node that is about to start: its error also lists the problems of StartProblems.
 func LoadForStart(src Sources) (Config, error) {
-	return load(src, func(c *Config) Problems { return append(c.Validate(), c.StartProblems()...) })
+	c, err := load(src, func(c *Config) Problems { return append(c.Validate(), c.StartProblems()...) })
+	if err == nil && src.Warn != nil {
+		c.warnOfUndecided(src.Warn)
+	}
+	return c, err
+}
+
+// warnOfUndecided reports the rules that StartProblems could not decide.
+func (c *Config) warnOfUndecided(warn func(text string)) {
+	id, err := c.identity()
+	weakness := c.whyFirstKeyIsRefused()
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		warn(fmt.Sprintf("the configuration was not compared with the data (%v); run cmq as the node's user", err))
+	case err == nil && !id.Member() && weakness != "":
+		warn("auth.secret_key " + weakness + ". Ignore this if the node rejoins an existing cluster")
+	}
+}
+
+// identity reads the identity of the data directory, without its lock. It is zero if the directory has no data.
+func (c *Config) identity() (datadir.Identity, error) {
+	id, err := datadir.Read(vfs.OS(), c.DataDir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return id, nil
+	}
+	return id, err
 }
 
 // StartProblems returns every reason why a node must not start with this configuration and its data directory. Each
@@ -15,7 +48,13 @@ func LoadForStart(src Sources) (Config, error) {
 // The rules must not assume that Validate has passed.
 func (c *Config) StartProblems() Problems {
 	v := validator{c: c}
+	id, err := c.identity() // after an error, id is zero, and the node reports the cause when it claims the directory
 	v.peerCredentials()
+	v.clientTLS(&id)
+	if err == nil {
+		v.firstKey(&id)
+	}
+	v.privateFiles(c.secretFiles(), c.inline)
 	return v.problems
 }
 

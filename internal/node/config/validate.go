@@ -98,7 +98,7 @@ func (v *validator) node() {
 	if c.TLS.CertFile == "" && c.TLS.AdminRequired {
 		v.report("tls.cert_file", "is empty, but tls.admin_required needs a server certificate")
 	}
-	if c.TLS.CertFile == "" && (c.TLS.Required || c.TLS.ClientCAFile != "") {
+	if c.TLS.CertFile == "" && (c.TLS.RefusesPlaintext() || c.TLS.ClientCAFile != "") {
 		v.report("tls.cert_file", "is empty, but tls.required and tls.client_ca_file need a server certificate")
 	}
 	if len(c.Cluster.Nodes) == 0 {
@@ -226,7 +226,7 @@ func (v *validator) key() {
 		v.report("auth.secret_id", "is missing; choose one, for example AKID and some letters, and give it to the clients")
 	}
 	if a.SecretKey == "" && a.SecretKeyFile == "" && !v.c.Cluster.Join {
-		v.report("auth.secret_key", "is missing; generate one with: openssl rand -hex 16")
+		v.report("auth.secret_key", "is missing; "+generateFirstKey)
 	}
 	for key, s := range map[string]string{"auth.secret_id": a.SecretID, "auth.secret_key": a.SecretKey} {
 		v.printable(key, s)

@@ -100,7 +100,7 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 			"Until that time, clients that use https:// or tcps:// cannot connect to the node.", "If the node's clock is wrong, correct it. Otherwise replace the files tls.cert_file and tls.key_file with a certificate that is valid now."})
 	}
 	if s.ClientCertificateOptional {
-		list = append(list, Finding{Warning, node, "tls.client_ca_file is set, but tls.required is not",
+		list = append(list, Finding{Warning, node, "tls.client_ca_file is set, but tls.required is false",
 			"A client without a certificate can connect without TLS, so client certificates protect nothing.",
 			"Move all clients to TLS. Then set tls.required: true, and restart the nodes one at a time."})
 	}

@@ -21,7 +21,8 @@ func unprotected(nodes []*nodeStatus) []Finding {
 		}
 	}
 	return slices.Concat(judgeUpgrade(states), judgeReplicationFactor(states), judgeZones(states), judgeAdmission(states),
-		noticeSaturatedLinks(states), noticeMemory(states), judgeOpenRules(states))
+		noticeSaturatedLinks(states), noticeMemory(states), judgeOpenRules(states), noticeOptionalTLS(states),
+		noticeWeakKey(states))
 }
 
 // newestMetadata returns the state of the node with the newest metadata among those that match, or nil if none matches.

@@ -43,7 +43,7 @@ func startProtected(t *testing.T) protectedCluster {
 	c.write("secret", secret.New())
 	c.issueCertificate(1000 * time.Hour)
 	c.write("cmq.yaml", strings.ReplaceAll(`data_dir: data
-auth: {secret_id: a, secret_key: b}
+auth: {secret_id: a, secret_key: long-enough-secret}
 cluster: {name: test, secret_file: DIR/secret}
 tls: {cert_file: DIR/tls.crt, key_file: DIR/tls.key}
 storage: {key_file: DIR/key}

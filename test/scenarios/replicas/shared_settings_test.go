@@ -96,6 +96,8 @@ func TestEverySettingThatMustAgreeIsReported(t *testing.T) {
 			switch name {
 			case "tls.key_file", "peer.key_file": // a key is valid only with its certificate
 				continue
+			case "tls.cert_file": // by itself, it would also change the effect of tls.required
+				environ = append(environ, "CMQ_TLS_REQUIRED=false")
 			case "storage.key_file", "storage.key_command": // nodes may have different keys, so only the effect is compared
 				name = drift.StorageEncryption
 			case drift.StorageEncryption: // "on" is valid only with a key

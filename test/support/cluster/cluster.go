@@ -32,7 +32,7 @@ import (
 // SecretID and SecretKey are the access key of every cluster.
 const (
 	SecretID  = "AKIDe2e"
-	SecretKey = "e2eSecret"
+	SecretKey = "e2eSecretOfTheFirstKey"
 )
 
 const (
@@ -52,6 +52,8 @@ type Options struct {
 	Name   string              // cluster.name; empty: e2e
 	// NoSecret omits the cluster secret. Only a single node, or a release before 0.10, can run without one.
 	NoSecret bool
+	// SecretKey replaces the constant, for data directories that have another first key.
+	SecretKey string
 	// Encrypt gives each node a storage key of its own.
 	Encrypt bool
 	// SiteRelay returns the address at which the other site reaches a node's link port; nil: it connects directly.
@@ -103,6 +105,7 @@ func Start(t testing.TB, o Options) *Cluster {
 	if o.Nodes == 0 {
 		o.Nodes = 3
 	}
+	o.SecretKey = cmp.Or(o.SecretKey, SecretKey)
 	c := &Cluster{t: t, options: o, dir: t.TempDir()}
 	addrs, enter := addresses(t, &o)
 	if o.Site != 0 {
@@ -165,7 +168,10 @@ func (c *Cluster) add(a, enter, seeds []string) *Node {
 	}
 	text := fmt.Sprintf("data_dir: %q\nnode: {id: %d%s}\ncluster:\n  name: %s\n  nodes:\n%s\n", n.Dir, n.ID, zone, cmp.Or(o.Name, "e2e"), strings.Join(seeds, "\n")) +
 		fmt.Sprintf("http: {addr: %q}\ntcp: {addr: %q}\npeer: {addr: %q}\nadmin: {addr: %q}\n", a[0], a[1], a[2], a[3]) +
-		fmt.Sprintf("auth: {secret_id: %s, secret_key: %s}\n%s\n", SecretID, SecretKey, o.Config)
+		fmt.Sprintf("auth: {secret_id: %s, secret_key: %s}\n%s\n", SecretID, o.SecretKey, o.Config)
+	if o.Home != nil && !strings.Contains(o.Config, "required:") {
+		text += "tls.required: false\n"
+	}
 	if o.Site != 0 {
 		text += fmt.Sprintf("site: {number: %d, addr: %q}\n", o.Site, a[4])
 		if o.SiteRelay != nil {
@@ -434,7 +440,8 @@ func (c *Cluster) Client(i int, all bool, more ...client.Option) *client.Client 
 	for k := 1; all && k < len(c.Nodes); k++ {
 		opts = append(opts, client.WithEndpoints("http://"+c.Nodes[(i+k)%len(c.Nodes)].HTTP))
 	}
-	cl, err := client.New("http://"+c.Nodes[i%len(c.Nodes)].HTTP, SecretID, SecretKey, append(opts, more...)...)
+	endpoint := "http://" + c.Nodes[i%len(c.Nodes)].HTTP
+	cl, err := client.New(endpoint, SecretID, c.options.SecretKey, append(opts, more...)...)
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { cl.Close() })
 	return cl
@@ -451,7 +458,7 @@ func (c *Cluster) SDK(tcp bool, opts ...client.Option) *client.Client {
 			opts = append(opts, client.WithEndpoints("tcp://"+n.TCP))
 		}
 	}
-	cl, err := client.New("http://"+c.Nodes[0].HTTP, SecretID, SecretKey, opts...)
+	cl, err := client.New("http://"+c.Nodes[0].HTTP, SecretID, c.options.SecretKey, opts...)
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { cl.Close() })
 	return cl

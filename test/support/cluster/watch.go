@@ -73,7 +73,8 @@ func (c *Cluster) SDKFrom(scheme string, i int, opts ...client.Option) *client.C
 		}
 		endpoints = append(endpoints, scheme+"://"+addr)
 	}
-	cl, err := client.New(endpoints[0], SecretID, SecretKey, append(opts, client.WithEndpoints(endpoints[1:]...))...)
+	opts = append(opts, client.WithEndpoints(endpoints[1:]...))
+	cl, err := client.New(endpoints[0], SecretID, c.options.SecretKey, opts...)
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { cl.Close() })
 	return cl
@@ -92,7 +93,8 @@ func (c *Cluster) plain(i int, queue string) caller {
 	var nodes []*client.Queue
 	timeout := client.WithTimeout(cmp.Or(c.PlainTimeout, defaultPlainTimeout))
 	for k := range c.Nodes {
-		cl, err := client.New("http://"+c.Nodes[(i+k)%len(c.Nodes)].HTTP, SecretID, SecretKey, client.WithRetries(0), timeout)
+		endpoint := "http://" + c.Nodes[(i+k)%len(c.Nodes)].HTTP
+		cl, err := client.New(endpoint, SecretID, c.options.SecretKey, client.WithRetries(0), timeout)
 		require.NoError(c.t, err)
 		c.t.Cleanup(func() { cl.Close() })
 		nodes = append(nodes, cl.Queue(queue))

@@ -1,5 +1,5 @@
 // Package proxies reads the manual's recipes for HAProxy and nginx, and runs those programs for the tests in test/proxy
-// and test/faults.
+// and test/faults. test/aws adapts a recipe with it.
 package proxies
 
 import (
@@ -21,6 +21,11 @@ func Recipe(t *testing.T, page, heading string) string {
 	block := regexp.MustCompile("(?ms)^###? " + regexp.QuoteMeta(heading) + "\n.*?^```\\w*\n(.*?)^```$").FindSubmatch(text)
 	require.NotNil(t, block, "%s has no code block below the heading %q", page, heading)
 	return string(block[1])
+}
+
+// WithoutTLS changes a recipe for HAProxy as docs/operate/cluster.md says for nodes and clients without TLS.
+func WithoutTLS(recipe string) string {
+	return regexp.MustCompile(`(?m)^ *default-server ssl .*\n| ssl crt .*`).ReplaceAllString(recipe, "")
 }
 
 // HAProxy runs a configuration until the test ends. It does not wait until the program accepts connections.

@@ -74,6 +74,9 @@ fields().forEach((field, i) => {
   if (draft[i]?.[0] === field.name) field.value = draft[i][1]
 })
 
+// The node cannot see the TLS of a proxy that sends no X-Forwarded-Proto.
+if (location.protocol === 'https:') document.querySelector('[data-unencrypted]')?.remove()
+
 // On a phone, tabs scroll sideways.
 for (const open of document.querySelectorAll('.tabs > [aria-current=page]')) {
   open.parentNode.scrollLeft = open.offsetLeft - (open.parentNode.clientWidth - open.clientWidth) / 2

@@ -26,7 +26,8 @@ func clusterSecretCommand(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "secret [FILE]", Short: "create a cluster secret, a storage key or a backup key", Args: cmdline.MaxArgs("FILE"),
 		Long: "Creates FILE with a new secret, readable only by its owner. It never overwrites a file. Use a separate file for each purpose:\n" +
-			"cluster.secret_file, with which the nodes authenticate each other, storage.key_file, and --key-file of cmq backup.\n" +
+			"cluster.secret_file, with which the nodes authenticate each other, auth.secret_key_file,\n" +
+			"storage.key_file, and --key-file of cmq backup.\n" +
 			"Without FILE, the command prints a new secret, as a line for such a file.\n\n" +
 			replaceSecretHelp,
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -53,6 +54,9 @@ func secretAdvice(path string) string {
 	case strings.Contains(name, "storage"):
 		return keepCopy + "Store it on another disk than the data, make the user that runs cmq its owner (chown),\n" +
 			"and add it to the node's configuration:\n\n  storage:\n    key_file: " + path + "\n"
+	case strings.Contains(name, "access"):
+		return "Copy it to every node of a new cluster, make the user that runs cmq its owner (chown),\n" +
+			"and add it to each node's configuration:\n\n  auth:\n    secret_key_file: " + path + "\n"
 	case strings.Contains(name, "secret"), strings.Contains(name, "cluster"):
 		return "Copy it to every node of the cluster, make the user that runs cmq its owner (chown),\n" +
 			"and add it to each node's configuration:\n\n  cluster:\n    secret_file: " + path + "\n"

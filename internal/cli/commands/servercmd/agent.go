@@ -55,6 +55,9 @@ func Agent(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if problems := c.StartProblems(); len(problems) > 0 {
+			return problems
+		}
 		a.Target = connection.Target{Endpoints: c.Endpoint, SecretID: c.SecretID, SecretKey: c.SecretKey, Context: *saved, KeySource: "the agent's configuration",
 			RoleARN: c.RoleARN, TokenFile: c.TokenFile, CA: c.ServerCA, Cert: c.ClientCert, CertKey: c.ClientKey}
 		a.Target, err = a.ResolveTarget()

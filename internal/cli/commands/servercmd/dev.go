@@ -372,7 +372,7 @@ func (d *devCluster) secret() (*secret.Ring, error) {
 // that is missing.
 func (d *devCluster) certificate() (config.TLS, error) {
 	c := &credentials.Generator{Out: io.Discard, Dir: d.path("tls"), Days: 3650}
-	files := config.TLS{CertFile: c.Path("server.pem"), KeyFile: c.Path("server-key.pem")}
+	files := config.TLS{CertFile: c.Path("server.pem"), KeyFile: c.Path("server-key.pem"), Required: new(false)}
 	hosts := []string{"localhost", "127.0.0.1", "::1"}
 	at, _, _ := net.SplitHostPort(d.conf.HTTP.Addr)
 	if now, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile); err == nil && time.Until(now.Leaf.NotAfter) > 30*24*time.Hour &&
