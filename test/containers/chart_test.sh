@@ -137,6 +137,7 @@ trap '[ $? = 0 ] || show_pods' EXIT
 load_image localhost/cmq:new
 load_image localhost/cmq:old
 follow kubernetes 'cmq cert ca'
+follow kubernetes 'for file in'
 step "started $(kubelet --version) and SeaweedFS; Helm is $(helm version --short)"
 
 parts=("${@:3}")
@@ -144,6 +145,7 @@ parts=("${@:3}")
 for part in "${parts[@]}"; do
   add_volumes first-{1,2,3}
   follow kubernetes 'create namespace'
+  follow kubernetes 'generic cmq-s3'
   write_values
   . "$repository/test/containers/chart_$part.sh"
   delete_everything

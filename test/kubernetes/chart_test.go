@@ -201,7 +201,7 @@ func (r *release) loseMachineOfPod1() {
 
 // deploy installs or upgrades the release. Values of earlier calls are not kept.
 func (r *release) deploy(chart string, values ...string) error {
-	values = append(values, "env.CMQ_STORAGE_SEGMENT_BYTES=1MiB")
+	values = append(values, "env.CMQ_STORAGE_SEGMENT_BYTES=1MiB", "tls.required=false")
 	return r.helm("upgrade", "--install", "cmq", chart, "--set", strings.Join(values, ","))
 }
 

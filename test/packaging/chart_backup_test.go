@@ -73,7 +73,7 @@ func TestChartMountsTheFilesOfNodesAndBackups(t *testing.T) {
 	assert.Equal(t, all["NetworkPolicy/shop-cmq"].Spec.Ingress[2].From[0].PodSelector.MatchLabels, job.Metadata.Labels)
 
 	// These are the values after helm upgrade --reuse-values from an earlier chart.
-	all = render(t, "1.30.0", "{tls: null, auth: null, backup: null, restore: null}")
+	all = render(t, "1.30.0", "{tls: {required: false}, auth: null, backup: null, restore: null}")
 	assert.Empty(t, all[statefulSet].Spec.Template.Spec.source(token), "only an issuer needs the token")
 	assert.NotContains(t, all, "CronJob/shop-cmq-backup")
 }

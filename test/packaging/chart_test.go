@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -97,8 +98,20 @@ func (c container) variables(t *testing.T) map[string]string {
 	return all
 }
 
-// template renders the release "shop" with tools/chart, or with the program in the variable CMQ_HELM.
+// template is templateExactly, and turns TLS off unless the values have a section for it.
 func template(t *testing.T, kubeVersion, values string) ([]byte, error) {
+	switch {
+	case regexp.MustCompile(`(^|[{\s])tls:`).MatchString(values):
+	case strings.HasPrefix(values, "{"):
+		values = "{tls: {required: false}, " + values[1:]
+	default:
+		values = "tls: {required: false}\n" + values
+	}
+	return templateExactly(t, kubeVersion, values)
+}
+
+// templateExactly renders the release "shop" with tools/chart, or with the program in the variable CMQ_HELM.
+func templateExactly(t *testing.T, kubeVersion, values string) ([]byte, error) {
 	file := filepath.Join(t.TempDir(), "values.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(values), 0o600))
 	chart, err := filepath.Abs(packagingDir + "helm/cmq")
@@ -232,7 +245,7 @@ func TestChartKeepsTheMeaningOfEnvValues(t *testing.T) {
 // booleanSettings returns the variables of the settings that take true or false.
 func booleanSettings() (names []string) {
 	for _, k := range config.Keys() {
-		if k.Default == "true" || k.Default == "false" {
+		if k.IsBoolean() {
 			names = append(names, k.Env)
 		}
 	}
@@ -247,6 +260,24 @@ func TestChartSetsOnlyKnownSettings(t *testing.T) {
 	}
 	for name := range render(t, "1.35.0", "")[statefulSet].Spec.Template.Spec.Containers[0].variables(t) {
 		assert.Contains(t, known, name)
+	}
+}
+
+func TestChartRequiresTLSUnlessToldOtherwise(t *testing.T) {
+	const ownCertificate = "env: {CMQ_TLS_CERT_FILE: /own/tls.crt, CMQ_TLS_KEY_FILE: /own/tls.key}"
+	for _, values := range []string{"", "tls: null", ownCertificate} {
+		_, err := templateExactly(t, "1.35.0", values)
+		require.ErrorContains(t, err, "--set tls.secret=NAME", values)
+		require.ErrorContains(t, err, "--set tls.required=false", values)
+	}
+	for values, want := range map[string]string{
+		"tls: {secret: certificate}":                  "true",
+		"tls: {secret: certificate, required: false}": "false",
+		"tls: {required: false}":                      "false",
+		"{tls: null, env: {CMQ_TLS_REQUIRED: false}}": "false",
+	} {
+		node := render(t, "1.35.0", values)[statefulSet].Spec.Template.Spec.Containers[0]
+		require.Equal(t, want, node.variables(t)["CMQ_TLS_REQUIRED"], values)
 	}
 }
 

@@ -39,9 +39,10 @@ storage:
   keySecret: ""
 
 tls:
-  # The name of a secret with the keys tls.crt, tls.key and ca.crt. Empty: no TLS for clients. Nodes reload a renewed certificate.
+  # The name of a secret with the keys tls.crt, tls.key and ca.crt. Nodes reload a renewed certificate.
+  # The chart refuses to render without one, unless required is false.
   secret: ""
-  required: true  # false also admits clients without TLS, while you migrate them
+  required: true  # false admits clients without TLS: while you migrate them, or if a service mesh encrypts
   # Backups and commands in the pods use TLS too; env.CMQ_TLS_ADMIN_REQUIRED enforces that, also for Prometheus.
   # Set false if the secret has no ca.crt, or the certificate cannot name NAME-nodes.NAMESPACE.svc.
   admin: true
@@ -84,7 +85,7 @@ resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 2Gi}
 
-# For clients. LoadBalancer makes the queues reachable from outside, so set tls.secret with it.
+# For clients. LoadBalancer makes the queues reachable from outside, so keep tls.required with it.
 service:
   type: ClusterIP
   annotations: {}

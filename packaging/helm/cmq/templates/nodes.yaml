@@ -144,7 +144,10 @@ spec:
             {{- if $tls.secret }}
             {{- $_ = set $env "CMQ_TLS_CERT_FILE" "/etc/cmq-tls/tls.crt" }}
             {{- $_ = set $env "CMQ_TLS_KEY_FILE" "/etc/cmq-tls/tls.key" }}
-            {{- $_ = set $env "CMQ_TLS_REQUIRED" (dig "required" true $tls | toString) }}
+            {{- end }}
+            {{- $tlsRequired := dig "required" true $tls | toString }}
+            {{- if or $tls.secret (eq $tlsRequired "false") }}
+            {{- $_ = set $env "CMQ_TLS_REQUIRED" $tlsRequired }}
             {{- end }}
             {{- if $adminTLS }}
             {{- $_ = set $env "CMQ_SERVER_CA" "/etc/cmq-tls/ca.crt" }}{{/* for commands under kubectl exec */}}
@@ -167,6 +170,11 @@ spec:
             {{- end }}
             {{- range $key, $value := .Values.env }}
             {{- if not (kindIs "invalid" $value) }}{{ $_ = set $env $key (include "cmq.envValue" (list $key $value)) }}{{ end }}
+            {{- end }}
+            {{- if not (hasKey $env "CMQ_TLS_REQUIRED") }}
+            {{- fail (print "tls.secret is not set, so keys and messages would cross the network unencrypted. "
+              "Create a secret with a certificate (docs/operate/kubernetes.md), and pass --set tls.secret=NAME. "
+              "To serve clients without TLS, as before or in a service mesh, pass --set tls.required=false") }}
             {{- end }}
             {{- range $key, $text := $env }}
             - {name: {{ $key }}, value: {{ $text | quote }}}
