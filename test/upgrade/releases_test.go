@@ -24,6 +24,7 @@ type scenario struct {
 var mainScenarios = []scenario{
 	{"encrypted nodes upgrade one at a time", upgradeEncrypted},
 	{"the runbook works", followRunbook},
+	{"the installation of the manual", upgradeManualInstallation},
 	{"a single node finalizes by itself", upgradeAlone},
 	{"sites of two releases fail over", failOverBetweenReleases},
 	{"an older site cannot join", requireCannotJoin},
@@ -37,6 +38,7 @@ var mainScenarios = []scenario{
 var furtherScenarios = []scenario{
 	{"linked sites upgrade one at a time", upgradeLinkedSites},
 	{"a cluster gets a secret", introduceSecret},
+	{"the installation of the manual with a certificate", upgradeManualInstallationWithCertificate},
 	{"a disturbed finalization can be repeated", disturbFinalize},
 	{"a released command makes backups", backUpWithRelease},
 	{"a released command makes encrypted backups", backUpEncryptedWithRelease},
