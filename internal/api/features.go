@@ -37,3 +37,9 @@ const FeatureSkippedGroups = SharedLevel(Level10)
 
 // FeatureTLSByDefault: a certificate alone makes a node require TLS. With older data, tls.required must be written.
 const FeatureTLSByDefault = ClusterLevel(Level10)
+
+// FeatureSharedBodies: the changes and seeds of several units refer to one copy of a message; see command.SharedBatch.
+const FeatureSharedBodies = SharedLevel(Level10)
+
+// FeatureSharedBodiesInSet: a log entry may have command.ShareMessages, and operations with command.Op.Borrowed.
+const FeatureSharedBodiesInSet = SetLevel(FeatureSharedBodies)

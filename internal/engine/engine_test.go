@@ -44,6 +44,7 @@ type rig struct {
 	reads      []int // number of messages in each read
 	wire       fakeLink
 
+	exportBytes   int    // Config.ExportBytes from the next restart on; 0: a few messages
 	dir           string // of the message index
 	withoutBodies bool   // every message is read as empty, so the log need not be kept
 }
@@ -82,8 +83,9 @@ func newFollowerRig(t *testing.T, set api.SetID, now int64) *rig {
 
 func (r *rig) config() Config {
 	return Config{
-		Set: r.set, ExportBytes: 256, PageRanges: 3, Node: 1, Logger: slog.New(slog.NewTextHandler(&r.logged, nil)),
-		FS: r.fs, Dir: r.dir, Messages: r.messages, Fetch: r.fetch,
+		Set: r.set, ExportBytes: cmp.Or(r.exportBytes, 256), PageRanges: 3, Node: 1,
+		Logger: slog.New(slog.NewTextHandler(&r.logged, nil)),
+		FS:     r.fs, Dir: r.dir, Messages: r.messages, Fetch: r.fetch,
 		Go: func(work, then func()) {
 			r.loads++
 			r.background = append(r.background, func() { work(); then() })

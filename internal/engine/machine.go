@@ -150,6 +150,7 @@ func (m *Machine) connectParts() {
 		Set: cfg.Set, Logger: cfg.Logger, QueueName: cfg.queueName, Link: cfg.Link, Seeds: seeds, RequestBytes: cfg.exportBytes(),
 		Broker: m.Broker, Now: func() int64 { return m.now }, Go: cfg.Go, Read: cfg.Read, SetAlarm: alarms.set, Propose: m.proposeMirrorStep,
 		OnUnreported: m.scheduleForkRelease,
+		SharedLevel:  m.sharedLevel,
 	})
 	m.listings = mirrorListings{replicaState: state, alarms: alarms, open: make(incoming.Listings)}
 	m.guard = mirrorGuard{replicaState: state, mirrors: m.mirrors, enqueue: enqueue}

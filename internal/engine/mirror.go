@@ -109,6 +109,8 @@ func (m *Machine) listMirrors(from api.ShardID) (payload []byte, next api.ShardI
 // and is answered after a linearizable read.
 func (m *Machine) replicate(c *Call, call *api.Replicate) {
 	req, ok := incoming.ParseMirrorRequest(call.Batches)
+	// The site's metadata gets a new level a moment before its sets. The sender repeats a request that is refused.
+	ok = ok && (!req.SharesMessages() || m.b.Level() >= api.FeatureSharedBodiesInSet)
 	if ok && req.HasMessages(m.mirrorIsFull) {
 		m.stats.Full.Add(1)
 		req.RefuseMessages(m.mirrorIsFull)

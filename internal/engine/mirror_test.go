@@ -30,6 +30,7 @@ type fakeLink struct {
 	pages              int // delivered requests for a further page of ranges
 	rolledBack         bool
 	seedSent           bool // the last part of a seed was passed to Send
+	lastSent           []byte
 }
 
 func (w *fakeLink) Up() bool                        { return !w.down }
@@ -48,6 +49,7 @@ func (w *fakeLink) ControlSource(_ api.ShardID, step api.MirrorStep, done func(*
 }
 
 func (w *fakeLink) Send(_ api.LinkMode, changeBatches []byte, done func([]byte, error)) {
+	w.lastSent = changeBatches
 	w.seedSent = w.seedSent || endsSeed(changeBatches)
 	w.waiting = append(w.waiting, func(lost bool) {
 		if lost || w.down {
@@ -63,7 +65,7 @@ func (w *fakeLink) Send(_ api.LinkMode, changeBatches []byte, done func([]byte, 
 				w.pages++
 			}
 			for _, change := range batch.Changes {
-				batch, err := command.Parse(change.Batch)
+				batch, err := new(command.Reader).ParseChange(change.Batch, api.MaxSlots)
 				require.NoError(w.to.t, err)
 				require.Equal(w.to.t, api.SetLevel(api.Level2), batch.Level, "see SetLevel.ForReplication")
 			}

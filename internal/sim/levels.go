@@ -112,7 +112,7 @@ func (o *oracle) checkReplicationLevel(from *replica, data []byte) {
 	batches, _ := command.ReadReplicationRequest(data)
 	for _, changeBatch := range batches {
 		for _, change := range changeBatch.Changes {
-			batch, err := command.Parse(change.Batch)
+			batch, err := new(command.Reader).ParseChange(change.Batch, api.MaxSlots)
 			if err == nil && levelOf(&batch) > api.SetLevel(to.level()) {
 				o.w.violation("written ahead", "set %d ships a batch of level %d, and level %d is in force at site %d", from.set, levelOf(&batch), to.level(), to.id)
 			}
@@ -155,6 +155,12 @@ func (o *oracle) checkLevel(t *setHistory, p *replica, index uint64, data []byte
 		}
 		if c, ok := op.Call.(*command.StageShared); ok && sharesABody(c, op.N) {
 			o.w.stats.hit("parts of seeds with shared bodies")
+		}
+		if len(op.Borrowed) > 0 {
+			o.w.stats.hit(sprint("messages borrowed to ", op.Name()))
+		}
+		if len(op.Borrowed) > 0 && t.level < api.FeatureSharedBodiesInSet {
+			o.w.violation("written ahead", "set %d: the entry at index %d borrows messages", p.set, index)
 		}
 	}
 }

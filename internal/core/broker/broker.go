@@ -138,6 +138,8 @@ func (b *Broker) execute(batch *command.Batch, op *command.Op, r *Result, out *O
 	case *command.Stage, *command.StageShared, *command.Install, *command.SetDiscards, *command.TakeOver:
 		r.Err = api.ErrParameters
 		return nil
+	case *command.ShareMessages:
+		return nil
 	case *api.Publish:
 		b.publish(op, c, r, out)
 		return nil

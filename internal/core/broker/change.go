@@ -18,44 +18,65 @@ type Change struct {
 // changeBuilder builds the Change for one unit.
 type changeBuilder struct {
 	command.Builder
-	unit api.ShardID
-	err  error
+	borrowed int // messages in a shared batch
+	err      error
+}
+
+// builderOf returns the builder of a unit, and first adds it to builders if necessary.
+func (b *Broker) builderOf(builders map[api.ShardID]*changeBuilder, unit api.ShardID) *changeBuilder {
+	c := builders[unit]
+	if c == nil {
+		c = new(changeBuilder)
+		c.Reset(command.Header{Level: b.level.ForReplication()})
+		builders[unit] = c
+	}
+	return c
+}
+
+// unitPart is the part of an operation that the copy or mirror of one unit must apply.
+type unitPart struct {
+	unit    api.ShardID
+	op      command.Op
+	indexes []uint16 // of its messages in the whole operation
 }
 
 // ExtractChanges returns the changes that a batch made to the wanted units. The batch must be the one just applied, and out its
 // output.
 func (b *Broker) ExtractChanges(batch *command.Batch, out *Output, wanted func(api.ShardID) bool) map[api.ShardID]Change {
-	var all []*changeBuilder
+	builders := make(map[api.ShardID]*changeBuilder)
 	var messages []command.Stored
-	of := make(map[api.ShardID]*changeBuilder)
-	add := func(unit api.ShardID, op command.Op, slots []uint16) {
-		c := of[unit]
-		if c == nil {
-			c = &changeBuilder{unit: unit}
-			c.Reset(command.Header{Level: b.level.ForReplication()})
-			of[unit], all = c, append(all, c)
-		}
-		messages, c.err = b.appendWithIDs(messages[:0], batch, op.First, slots, c.err)
-		if c.err == nil {
-			c.AddStored(op, messages)
-		}
-	}
-	op, ops := command.Op{}, batch.Ops()
-	for i := 0; ops.Next(&op); i++ {
-		r := &out.Results[i]
-		if r.Shipped != 0 && wanted(r.Shipped) {
-			add(r.Shipped, op, slotsOf(op.N))
-		}
-		for _, unit := range slices.DeleteFunc(b.unitsOf(op.Call, r), func(id api.ShardID) bool { return !wanted(id) }) {
-			own, slots := b.sharesOf(unit, op.Call.(*api.Spread), r)
-			add(unit, command.Op{Call: own, By: op.By, First: op.First, Keys: selectKeys(&op, slots)}, slots)
+	var parts []unitPart
+	var op command.Op
+	for i, ops := 0, batch.Ops(); ops.Next(&op); i++ {
+		parts = b.appendParts(parts[:0], &op, &out.Results[i], wanted)
+		for _, part := range parts {
+			c := b.builderOf(builders, part.unit)
+			messages, c.err = b.appendWithIDs(messages[:0], batch, op.First, part.indexes, c.err)
+			if c.err == nil {
+				c.AddStored(part.op, messages)
+			}
 		}
 	}
-	changes := make(map[api.ShardID]Change, len(all))
-	for _, c := range all {
-		changes[c.unit] = Change{c.Finish(b.TimeOf(c.unit, b.time)), c.Slots(), c.err}
+	changes := make(map[api.ShardID]Change, len(builders))
+	for unit, c := range builders {
+		changes[unit] = Change{c.Finish(b.TimeOf(unit, b.time)), c.Slots(), c.err}
 	}
 	return changes
+}
+
+// appendParts appends the parts of an applied operation that are for wanted units.
+func (b *Broker) appendParts(list []unitPart, op *command.Op, r *Result, wanted func(api.ShardID) bool) []unitPart {
+	if r.Shipped != 0 && wanted(r.Shipped) {
+		list = append(list, unitPart{r.Shipped, *op, slotsOf(op.N)})
+	}
+	for _, unit := range b.unitsOf(op.Call, r) {
+		if wanted(unit) {
+			own, indexes := b.sharesOf(unit, op.Call.(*api.Spread), r)
+			part := command.Op{Call: own, By: op.By, Keys: selectKeys(op, indexes)}
+			list = append(list, unitPart{unit, part, indexes})
+		}
+	}
+	return list
 }
 
 // appendWithIDs appends the messages in the slots first+slots[i], each with its id. It does nothing if err is already set.

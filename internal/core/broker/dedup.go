@@ -164,10 +164,14 @@ func (b *Broker) takeShare(s *shard, op *command.Op, share *api.Share, out *Outp
 	}
 	for places := share.Indexes[lo:hi]; len(places) > 0; {
 		n := 1
-		for n < len(places) && places[n] == places[n-1]+1 {
+		for n < len(places) && places[n] == places[n-1]+1 && op.SlotOf(places[n]) == op.SlotOf(places[n-1])+1 {
 			n++
 		}
-		b.arrive(s, op, event.Arrived, share.From, Placed{Shard: share.Shard, Slot: op.First + places[0], N: n}, out)
+		run := command.Op{First: op.SlotOf(places[0])}
+		if len(op.Keys) > 0 {
+			run.Keys = op.Keys[places[0]:]
+		}
+		b.arrive(s, &run, event.Arrived, share.From, Placed{Shard: share.Shard, Slot: run.First, N: n}, out)
 		places = places[n:]
 	}
 	return next, nil

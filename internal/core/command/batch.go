@@ -64,25 +64,39 @@ type Batch struct {
 	table  []byte
 	bodies []byte
 	reader *Reader
+
+	isChange    bool // its operations borrow from a SharedBatch, and not from each other
+	sharedSlots int  // of that SharedBatch
 }
 
 // Reader parses batches one after another and reuses the memory of their operations.
 type Reader struct {
-	calls   [2][len(kinds)]api.Call // one reusable call per kind, without and with hasTags; allocated at first use
-	callers []api.Caller            // indexed by caller number
-	keys    []api.KeyHashes         // of the operation read last
+	calls    [2][len(kinds)]api.Call // one reusable call per kind, without and with hasTags; allocated at first use
+	callers  []api.Caller            // indexed by caller number
+	keys     []api.KeyHashes         // of the operation read last
+	borrowed []uint16                // likewise
 }
 
 // Parse parses one batch with a new Reader.
 func Parse(data []byte) (Batch, error) { return new(Reader).Parse(data) }
 
 // Parse verifies the structure, the checksums and every operation of a batch. It does not verify the message bodies.
-func (r *Reader) Parse(data []byte) (Batch, error) {
+func (r *Reader) Parse(data []byte) (Batch, error) { return r.parse(data, false, 0) }
+
+// ParseChange is Parse for a change from another set. Its operations may borrow only the slots of its SharedBatch, of
+// which there are sharedSlots.
+func (r *Reader) ParseChange(data []byte, sharedSlots int) (Batch, error) {
+	return r.parse(data, true, sharedSlots)
+}
+
+func (r *Reader) parse(data []byte, isChange bool, sharedSlots int) (Batch, error) {
 	b, err := parseHeader(data)
 	if err != nil {
 		return Batch{}, err
 	}
 	b.reader = r
+	b.isChange = isChange
+	b.sharedSlots = sharedSlots
 	if codec.Checksum(data[headerSize:headerSize+len(b.ops)+len(b.table)]) != binary.LittleEndian.Uint32(data[44:]) {
 		return Batch{}, fmt.Errorf("%w: checksum of the operations", ErrDamaged)
 	}
@@ -144,6 +158,13 @@ func (b *Batch) check() error {
 	n := 0
 	for it.Next(&op) {
 		n++
+		limit := it.slot
+		if b.isChange {
+			limit = b.sharedSlots
+		}
+		if len(op.Borrowed) > 0 && !op.borrowsValidSlots(limit) {
+			return fmt.Errorf("%w: borrowed slots", ErrDamaged)
+		}
 	}
 	switch {
 	case it.unknown:
@@ -173,6 +194,15 @@ func (o *Ops) Next(op *Op) bool {
 		return false
 	}
 	first, keys := o.f.Byte(), []api.KeyHashes(nil)
+	var borrowed []uint16
+	if first == borrowedPrefix {
+		borrowedSlots(&o.f, &o.reader.borrowed)
+		if o.f.Bad() {
+			return false
+		}
+		borrowed = o.reader.borrowed
+		first = o.f.Byte()
+	}
 	if first == keysPrefix {
 		keyHashes(&o.f, &o.reader.keys)
 		first, keys = o.f.Byte(), o.reader.keys
@@ -186,7 +216,7 @@ func (o *Ops) Next(op *Op) bool {
 	if *call == nil {
 		*call = kinds[o.kind].new()
 	}
-	*op = Op{Call: *call, First: uint16(o.slot), Keys: keys}
+	*op = Op{Call: *call, First: uint16(o.slot), Borrowed: borrowed, Keys: keys}
 	if first&hasCaller != 0 {
 		op.By = o.readCaller()
 	}
@@ -196,6 +226,10 @@ func (o *Ops) Next(op *Op) bool {
 	if !op.decodedListsMatch() || len(keys) != 0 && len(keys) != op.N {
 		o.f.Fail()
 	}
-	o.slot += op.N
+	if len(borrowed) > 0 {
+		op.First = borrowed[0]
+	} else {
+		o.slot += op.N
+	}
 	return !o.f.Bad()
 }

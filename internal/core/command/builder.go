@@ -113,6 +113,10 @@ func (b *Builder) write(op *Op) {
 		panic("BUG: no log has such an operation")
 	}
 	f := codec.Writer(b.ops)
+	if len(op.Borrowed) > 0 {
+		f.Out = append(f.Out, borrowedPrefix)
+		borrowedSlots(&f, &op.Borrowed)
+	}
 	if len(op.Keys) > 0 {
 		f.Out = append(f.Out, keysPrefix)
 		keyHashes(&f, &op.Keys)

@@ -69,7 +69,9 @@ func TestBytesOfSQSCalls(t *testing.T) {
 
 func TestBytesBetweenMirrors(t *testing.T) {
 	mark := api.ReplicationPosition{FailoverEpoch: 1, Number: 2, Messages: 3, Bytes: 4}
-	batch := ChangeBatch{Unit: 5, Purpose: PurposeReplicate, Position: mark, Seed: 6, First: 7, SenderClock: SenderClock{8, 9, 10, 4}, Changes: []Change{{mark, 11, []byte{12}}}}
+	batch := ChangeBatch{Unit: 5, Purpose: PurposeReplicate, Position: mark, Seed: 6, First: 7}
+	batch.SenderClock = SenderClock{8, 9, 10, 4}
+	batch.Changes = []Change{{Position: mark, Sum: 11, Batch: []byte{12}}}
 	golden.Bytes(t, "parcels for twins", featureSites, ReplicationRequest{batch}.Encode())
 	ack := Ack{State: AckUnreported, Position: mark, Seed: 5, Next: 6, StoredRanges: []uint64{7, 8, 9, 10}, Floors: []uint64{11, 12}}
 	golden.Bytes(t, "receipts of twins", featureSites, Acks{ack}.Encode())

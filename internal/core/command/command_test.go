@@ -151,7 +151,7 @@ func TestSubscriberRoundTripsItsOptionalFields(t *testing.T) {
 
 func TestBatchRoundTripsEveryOperation(t *testing.T) {
 	ops := slices.Concat(everyOp(), joinedOps(), sqsOps(), []Op{wallOffsetOp(), discardsOp(), changeDelayOp(), changeMessageOp()}, failedOps(), replayOps())
-	ops = append(ops, Op{Shard: 47, Call: &StageShared{}})
+	ops = append(ops, Op{Shard: 47, Call: &StageShared{}}, Op{Call: &ShareMessages{}})
 	if len(ops) != len(kinds)-1 {
 		t.Fatalf("%d operations for %d kinds", len(ops), len(kinds)-1)
 	}

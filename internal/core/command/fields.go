@@ -12,7 +12,8 @@ import (
 // The functions of this file both write and read, depending on the codec.Form that they get. Numbers are varints of encoding/binary,
 // and times are milliseconds. Slots are assigned in the order of the operations, so slot numbers are not written:
 //
-//	operation  keys if there are any (see keys.go), kind (1 byte), caller if there is one (see caller.go), shard,
+//	operation  borrowed slots if there are any (see shared.go), keys if there are any (see keys.go), kind (1 byte),
+//	           caller if there is one (see caller.go), shard,
 //	           the optional fields if there are any (see tags.go), then the fields of Op.fields
 //	Fold       n, n × (lane - previous, floor, tail - floor), n, n × (index - previous, slot, n, bytes, time - previous)
 //	messages   their number
@@ -73,6 +74,8 @@ func (op *Op) fields(f *codec.Form) {
 	case *FeedHeader:
 		c.fields(f)
 	case *Stage:
+		c.fields(f, op)
+	case *ShareMessages:
 		c.fields(f, op)
 	case *StageShared:
 		c.fields(f, op)

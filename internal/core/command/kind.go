@@ -71,6 +71,7 @@ var kinds = [...]kind{
 	54: {"replay", api.KindReplay.New},
 	55: {"replay page", api.KindReplayPage.New},
 	56: {"stage shared", func() api.Call { return new(StageShared) }},
+	57: {"share messages", func() api.Call { return new(ShareMessages) }},
 }
 
 // numbers maps an api.Kind to its number in the log, ignoring the variants.
@@ -106,6 +107,7 @@ const (
 	kindSetDiscards
 	kindFail
 	kindStageShared
+	kindShareMessages
 )
 
 // Kind implements api.Call.
@@ -123,6 +125,7 @@ func (*CorrectUsage) Kind() api.Kind  { return kindCorrectUsage }
 func (*FeedHeader) Kind() api.Kind    { return kindFeedHeader }
 func (*Stage) Kind() api.Kind         { return kindStage }
 func (*StageShared) Kind() api.Kind   { return kindStageShared }
+func (*ShareMessages) Kind() api.Kind { return kindShareMessages }
 func (*Install) Kind() api.Kind       { return kindInstall }
 func (*MirrorHeader) Kind() api.Kind  { return kindMirrorHeader }
 func (*TakeOver) Kind() api.Kind      { return kindTakeOver }

@@ -113,6 +113,7 @@ type Change struct {
 	Position api.ReplicationPosition // after the change; Position and Sum are set only for PurposeReplicate
 	Sum      uint64
 	Batch    []byte
+	Shared   *SharedBatch // from which the operations borrow their messages; nil: none
 }
 
 // ReplicationRequest is one request over the link: change batches for several mirrors.
@@ -127,13 +128,25 @@ func (p ReplicationRequest) Encode() []byte {
 			size += 48 + len(c.Batch)
 		}
 	}
-	return codec.Append(make([]byte, 0, size), fieldsOfChangeBatches, (*[]ChangeBatch)(&p))
+	shared := p.SharedBatches()
+	for _, batch := range shared {
+		size += 8 + len(batch.Data)
+	}
+	f := codec.Writer(make([]byte, 0, size))
+	fieldsOfChangeBatches(&f, (*[]ChangeBatch)(&p))
+	if len(shared) > 0 {
+		p.writeShared(&f, shared)
+	}
+	return f.Out
 }
 
 // ReadReplicationRequest decodes the result of ReplicationRequest.Encode. The changes' batches share the bytes of data.
 func ReadReplicationRequest(data []byte) (list ReplicationRequest, err error) {
 	f := codec.FormOf(data)
 	fieldsOfChangeBatches(&f, (*[]ChangeBatch)(&list))
+	if f.Len() > 0 {
+		list.readShared(&f)
+	}
 	return list, f.End()
 }
 

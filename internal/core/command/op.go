@@ -12,7 +12,12 @@ type Op struct {
 	By   api.Caller // not written before featureTracing
 
 	First uint16 // slot of the operation's first message
-	N     int    // number of its messages, which are in consecutive slots
+	N     int    // number of its messages, which are in consecutive slots unless they are borrowed
+
+	// Borrowed is empty, or has the slot of each message. The operation then owns no slots: they are those of earlier
+	// operations or, in a change for a mirror, of a SharedBatch. Only the slots of a Spread need not be consecutive. It
+	// is valid until the next operation is decoded.
+	Borrowed []uint16
 
 	// Keys is empty, or has one item for each message. Builder.Add derives it from the headers of the call, because applying an
 	// operation must not depend on the stored messages. It is valid until the next operation is decoded.

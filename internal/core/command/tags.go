@@ -41,6 +41,9 @@ func (op *Op) taggedFields(t *api.Tags) {
 // RequiredLevel is api.RequiredLevel, with the optional fields that only the log has.
 func (op *Op) RequiredLevel() api.SharedLevel {
 	var t api.Tags
+	if len(op.Borrowed) > 0 || op.Call.Kind() == kindShareMessages {
+		t.Level = api.FeatureSharedBodies
+	}
 	op.taggedFields(&t)
 	if t.Level <= api.FloorLevel {
 		return api.RequiredLevel(op.Call)

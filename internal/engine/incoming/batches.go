@@ -17,20 +17,30 @@ import (
 // entry. Validating before the proposal keeps malformed data out of the log.
 type parsedBatches struct {
 	reader   *command.Reader
-	batches  []command.Batch
+	batches  []parsedBatch
+	messages []command.Stored // backs those of batches
+	slots    int              // that the batches need in an entry; a borrowed message counts once
+}
+
+// parsedBatch is one change.
+type parsedBatch struct {
+	command.Batch
 	messages []command.Stored
+	shared   *sharedMessages // from which its operations borrow; nil: none
 }
 
 // add parses and appends a batch. It reports whether the batch is intact and its messages fit into the entry's slots.
-func (v *parsedBatches) add(data []byte) bool {
+// shared may be nil.
+func (v *parsedBatches) add(data []byte, shared *sharedMessages) bool {
 	if v.reader == nil {
 		v.reader = new(command.Reader)
 	}
-	batch, err := v.reader.Parse(data)
-	if err != nil || len(v.messages)+batch.Slots > api.MaxSlots {
+	batch, err := v.reader.ParseChange(data, shared.slots())
+	if err != nil {
 		return false
 	}
-	v.batches, v.messages = append(v.batches, batch), slices.Grow(v.messages, batch.Slots)
+	first := len(v.messages)
+	v.messages = slices.Grow(v.messages, batch.Slots)
 	for slot := range uint16(batch.Slots) {
 		msg, err := batch.Message(slot)
 		if err != nil {
@@ -38,13 +48,27 @@ func (v *parsedBatches) add(data []byte) bool {
 		}
 		v.messages = append(v.messages, msg)
 	}
-	return true
+	v.batches = append(v.batches, parsedBatch{batch, v.messages[first:], shared})
+	v.slots += batch.Slots
+	if shared != nil {
+		added, intact := shared.lendTo(&batch)
+		if !intact {
+			return false
+		}
+		v.slots += added
+	}
+	return v.slots <= api.MaxSlots
 }
 
-// copyFirst removes the first batch and adds its operations to an entry.
-func (v *parsedBatches) copyFirst(to *command.Builder) {
-	for op, ops := (command.Op{}), v.batches[0].Ops(); ops.Next(&op); v.messages = v.messages[op.N:] {
-		to.AddStored(op, v.messages[:op.N])
+// copyTo adds the batch's operations to an entry, which must already have the messages that they borrow.
+func (p *parsedBatch) copyTo(entry *command.Builder) {
+	rest := p.messages
+	for op, ops := (command.Op{}), p.Ops(); ops.Next(&op); {
+		if len(op.Borrowed) > 0 {
+			entry.AddBorrowing(op, p.shared.slotsInEntry(op.Borrowed))
+			continue
+		}
+		entry.AddStored(op, rest[:op.N])
+		rest = rest[op.N:]
 	}
-	v.batches = v.batches[1:]
 }

@@ -23,7 +23,7 @@ func ParseFeedBatch(unit api.ShardID, data []byte) (f *FeedBatch, ok bool) {
 		return nil, false
 	}
 	for _, data := range f.Batches {
-		if !f.add(data) {
+		if !f.add(data, nil) {
 			return nil, false
 		}
 	}
@@ -36,15 +36,14 @@ func (f *FeedBatch) Empty() bool { return len(f.batches) == 0 }
 // AddTo adds all changes to the entry, or none if they do not fit. Each change gets a header operation with
 // its feed and number, from which the broker decides whether to apply or skip it.
 func (f *FeedBatch) AddTo(entry *command.Builder) (fit bool) {
-	rest := f.parsedBatches
-	if entry.Slots()+len(rest.messages) > api.MaxSlots {
+	if entry.Slots()+f.slots > api.MaxSlots {
 		return false
 	}
 	for i := range f.batches {
 		batch := &f.batches[i]
 		head := &command.FeedHeader{Epoch: f.Epoch, Copy: f.Copy, Feed: f.Feed, Number: f.First + uint64(i), Time: batch.Time, Ops: batch.Count}
 		entry.Add(command.Op{Shard: f.unit, Call: head})
-		rest.copyFirst(entry)
+		batch.copyTo(entry)
 	}
 	return true
 }

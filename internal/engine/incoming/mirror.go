@@ -12,7 +12,9 @@ import (
 type MirrorRequest struct {
 	changeBatches command.ReplicationRequest
 	parsedBatches
-	ops []int // for each change batch, the index of its first operation in the entry
+	first  []int             // for each change batch, the index of its first change in batches
+	shared []*sharedMessages // in their order
+	ops    []int             // for each change batch that begins a seed, the index of its operation in the entry
 
 	hasMessages []bool // for each change batch, whether it has messages
 	refused     []bool // for each change batch, whether RefuseMessages has turned it into a probe
@@ -28,21 +30,38 @@ func ParseMirrorRequest(data []byte) (req *MirrorRequest, ok bool) {
 func parse(changeBatches command.ReplicationRequest) (req *MirrorRequest, ok bool) {
 	req = &MirrorRequest{changeBatches: changeBatches, hasMessages: make([]bool, len(changeBatches))}
 	req.refused = make([]bool, len(changeBatches))
+	req.first = make([]int, len(changeBatches))
+	parsed := make(map[*command.SharedBatch]*sharedMessages)
+	for _, batch := range changeBatches.SharedBatches() {
+		parsed[batch], ok = parseShared(batch.Data)
+		if !ok {
+			return nil, false
+		}
+		req.shared = append(req.shared, parsed[batch])
+	}
 	for i := range changeBatches {
 		p := &changeBatches[i]
 		if carries := p.Purpose == command.PurposeSeed || p.Purpose == command.PurposeReplicate; carries != (len(p.Changes) > 0) {
 			return nil, false
 		}
-		before := len(req.messages)
+		req.first[i] = len(req.batches)
+		before := req.slots
 		for k := range p.Changes {
-			if !req.add(p.Changes[k].Batch) {
+			shared := parsed[p.Changes[k].Shared]
+			if !req.add(p.Changes[k].Batch, shared) {
 				return nil, false
 			}
+			if shared != nil {
+				shared.borrowers = append(shared.borrowers, changeIndex{i, k})
+			}
+			req.hasMessages[i] = req.hasMessages[i] || req.slots > before || shared != nil
 		}
-		req.hasMessages[i] = len(req.messages) > before
 	}
 	return req, true
 }
+
+// SharesMessages reports whether the request needs api.FeatureSharedBodiesInSet.
+func (req *MirrorRequest) SharesMessages() bool { return len(req.shared) > 0 }
 
 // HasMessages reports whether the request would store messages for a unit that is full.
 func (req *MirrorRequest) HasMessages(full func(unit api.ShardID) bool) bool {
@@ -64,8 +83,8 @@ func (req *MirrorRequest) RefuseMessages(full func(unit api.ShardID) bool) {
 		}
 	}
 	rest, _ := parse(req.changeBatches) // these batches were parsed before
-	req.parsedBatches = rest.parsedBatches
-	req.hasMessages = rest.hasMessages
+	rest.refused = req.refused
+	*req = *rest
 }
 
 // OnlyReads reports whether the request only asks for positions and pages, and so needs no log entry.
@@ -77,29 +96,58 @@ func (req *MirrorRequest) OnlyReads() bool {
 
 // AddTo adds all change batches to the entry, or none if they do not fit. Each change gets a header operation, from which the broker
 // decides whether to apply or skip it.
+//
+// Shared messages come after all earlier changes of the units that borrow them, so the messages of each unit have the
+// same order as in the log of the active site.
 func (req *MirrorRequest) AddTo(entry *command.Builder) (fit bool) {
-	rest := req.parsedBatches
-	if entry.Slots()+len(rest.messages) > api.MaxSlots {
+	if entry.Slots()+req.slots > api.MaxSlots {
 		return false
+	}
+	added := make([]int, len(req.changeBatches)) // for each change batch, how many of its changes the entry has
+	addUpTo := func(i, end int) {
+		for ; added[i] < end; added[i]++ {
+			req.addChange(entry, changeIndex{i, added[i]})
+		}
+	}
+	for _, shared := range req.shared {
+		for _, at := range shared.borrowers {
+			addUpTo(at.batch, at.change)
+		}
+		shared.addTo(entry)
+		for _, at := range shared.borrowers {
+			addUpTo(at.batch, at.change+1)
+		}
 	}
 	for i := range req.changeBatches {
 		p := &req.changeBatches[i]
 		req.ops = append(req.ops, entry.Ops())
-		head := command.MirrorHeader{Purpose: p.Purpose, Position: p.Position, Seed: p.Seed, SenderClock: p.SenderClock}
 		if p.Purpose.BeginsSeed() {
-			entry.Add(command.Op{Shard: p.Unit, Call: &head})
+			entry.Add(command.Op{Shard: p.Unit, Call: headerOf(p)})
 		}
-		for k := range p.Changes {
-			head.Number = p.First + uint64(k)
-			if p.Purpose == command.PurposeReplicate {
-				head.Position, head.Sum, head.Number = p.Changes[k].Position, p.Changes[k].Sum, 0
-			}
-			head.Time, head.Ops = rest.batches[0].Time, rest.batches[0].Count
-			entry.Add(command.Op{Shard: p.Unit, Call: &head})
-			rest.copyFirst(entry)
-		}
+		addUpTo(i, len(p.Changes))
 	}
 	return true
+}
+
+func headerOf(p *command.ChangeBatch) *command.MirrorHeader {
+	return &command.MirrorHeader{Purpose: p.Purpose, Position: p.Position, Seed: p.Seed, SenderClock: p.SenderClock}
+}
+
+// addChange adds one change and its header to the entry.
+func (req *MirrorRequest) addChange(entry *command.Builder, at changeIndex) {
+	p := &req.changeBatches[at.batch]
+	batch := &req.batches[req.first[at.batch]+at.change]
+	head := headerOf(p)
+	head.Time = batch.Time
+	head.Ops = batch.Count
+	if p.Purpose == command.PurposeReplicate {
+		head.Position = p.Changes[at.change].Position
+		head.Sum = p.Changes[at.change].Sum
+	} else {
+		head.Number = p.First + uint64(at.change)
+	}
+	entry.Add(command.Op{Shard: p.Unit, Call: head})
+	batch.copyTo(entry)
 }
 
 // Acks returns one ack per change batch, which reports the mirror's current position. The acks have no ranges yet; see

@@ -22,7 +22,7 @@ var maxSmallInFlight = [api.NumLinkModes]int{api.AsyncMode: 3, api.SyncMode: 256
 // asynchronous backlog never delays a synchronous write.
 type modeQueue struct {
 	due           []*stream // streams that have data to send, in round-robin order
-	bufferedBytes int       // total of its streams' buffered changes
+	bufferedBytes int       // total of its streams' buffered changes; shared messages count once
 	smallInFlight int       // requests in flight that are less than half full
 	bytesInFlight int       // total of all requests in flight
 	window        window    // limits bytesInFlight
@@ -40,6 +40,7 @@ type replicationRequest struct {
 	sentBatches   []sentBatch
 	bytes, slots  int
 	limit         int
+	mode          api.LinkMode
 }
 
 // sentBatch is what the leader remembers about a change batch until its ack arrives.
@@ -99,7 +100,7 @@ func (sd *Sender) sendDue(id api.LinkMode) {
 			sd.scheduleCheck()
 			return
 		}
-		h := &replicationRequest{limit: l.window.requestBytes()}
+		h := &replicationRequest{limit: l.window.requestBytes(), mode: id}
 		for full := false; len(l.due) > 0 && len(h.changeBatches) < maxBatchesPerRequest && !full; {
 			s := l.due[0]
 			idle := sd.streamOf(s.Unit) != s || !s.hasDataToSend()
@@ -129,17 +130,19 @@ func (sd *Sender) sendDue(id api.LinkMode) {
 // pack adds the stream's next change batch to a request, and reports whether there was room. The batch is a probe, a seed request, a
 // part of a seed or a run of changes.
 func (sd *Sender) pack(s *stream, h *replicationRequest) bool {
-	p, last := command.ChangeBatch{Unit: s.Unit, SenderClock: sd.cfg.Broker().SenderClock(s.Unit, sd.cfg.Now())}, s.sent
-	slots := h.slots
 	// The mirror needs a change that is no longer buffered, so it must be seeded.
 	if s.seedRequest == command.PurposeProbe && !s.probeDue && !s.hasNextChange() && (s.seeding == nil || s.seeding.fullySent) {
 		s.seedRequest = command.PurposeBeginSeed
 	}
 	switch z := s.seeding; {
 	case s.unchecked: // only a probe, which is an empty batch
+		sd.addBatch(s, h, command.PurposeProbe)
 	case s.seedRequest != command.PurposeProbe:
 		s.generation++
-		p.Purpose, p.Position, s.awaitsHoldings, s.seeding = s.seedRequest, s.Position, true, nil
+		s.awaitsHoldings = true
+		s.seeding = nil
+		p, _ := sd.addBatch(s, h, s.seedRequest)
+		p.Position = s.Position
 		if p.Purpose == command.PurposeListRanges {
 			p.Seed = s.listing.token
 			p.First = s.listing.ranges
@@ -148,24 +151,56 @@ func (sd *Sender) pack(s *stream, h *replicationRequest) bool {
 		if !h.tryReserve(z.ready.Cost(), z.ready.Slots) {
 			return false
 		}
-		last, s.maxSent = sd.packSeed(s, &p), max(s.maxSent, z.mark.Number)
+		sd.packSeed(s, h)
 	case s.hasNextChange():
-		for _, c := range s.unacked[s.sent+1-s.unacked[0].Position.Number:] {
-			if !h.tryReserve(len(c.Batch), c.slots) {
-				break
-			}
-			p.Changes = append(p.Changes, c.Change)
+		before := h.bytes
+		for fits := true; fits && s.hasNextChange(); {
+			fits = sd.packChange(s, h)
 		}
-		if len(p.Changes) == 0 {
-			return false
-		}
-		s.sent += uint64(len(p.Changes))
-		p.Purpose, last, s.maxSent = command.PurposeReplicate, s.sent, max(s.maxSent, s.sent)
+		return h.bytes > before // the stream has had its turn even if only other members of a group fitted
+	default:
+		sd.addBatch(s, h, command.PurposeProbe)
 	}
-	s.probeDue = false
-	h.changeBatches = append(h.changeBatches, p)
-	h.sentBatches = append(h.sentBatches, sentBatch{s, s.generation, p.Purpose, last, s.Position.Number, h.slots > slots})
 	return true
+}
+
+// addBatch adds an empty change batch for a stream to a request. The results are valid until the next call.
+func (sd *Sender) addBatch(s *stream, h *replicationRequest, purpose command.Purpose) (*command.ChangeBatch, *sentBatch) {
+	s.probeDue = false
+	s.request = h
+	s.batch = len(h.changeBatches)
+	clock := sd.cfg.Broker().SenderClock(s.Unit, sd.cfg.Now())
+	h.changeBatches = append(h.changeBatches, command.ChangeBatch{Unit: s.Unit, Purpose: purpose, SenderClock: clock})
+	h.sentBatches = append(h.sentBatches, sentBatch{
+		stream: s, generation: s.generation, purpose: purpose, last: s.sent, newest: s.Position.Number,
+	})
+	return &h.changeBatches[s.batch], &h.sentBatches[s.batch]
+}
+
+// packChange adds the stream's next change to a request, and reports whether there was room.
+func (sd *Sender) packChange(s *stream, h *replicationRequest) bool {
+	c := s.buffered(s.sent + 1)
+	if c.group != nil {
+		return sd.packGroup(s, c.group, h)
+	}
+	if !h.tryReserve(len(c.Batch), c.slots) {
+		return false
+	}
+	sd.addNextChange(s, h)
+	return true
+}
+
+// addNextChange is packChange for a change whose room is reserved.
+func (sd *Sender) addNextChange(s *stream, h *replicationRequest) {
+	if s.request != h {
+		sd.addBatch(s, h, command.PurposeReplicate)
+	}
+	s.sent++
+	s.maxSent = max(s.maxSent, s.sent)
+	c, p, sent := s.buffered(s.sent), &h.changeBatches[s.batch], &h.sentBatches[s.batch]
+	p.Changes = append(p.Changes, c.Change)
+	sent.last = s.sent
+	sent.hasMessages = sent.hasMessages || c.slots > 0
 }
 
 // hasNextChange reports whether the change after the last one sent is buffered.

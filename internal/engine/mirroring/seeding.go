@@ -186,10 +186,13 @@ func (sd *Sender) seedFailed(s *stream, u *seed.Unreadable) {
 	})
 }
 
-// packSeed puts the ready part of a seed into a change batch, and returns the number of the part's last change.
-func (sd *Sender) packSeed(s *stream, p *command.ChangeBatch) (last uint64) {
+// packSeed adds the ready part of a seed to a request, in which its room is reserved.
+func (sd *Sender) packSeed(s *stream, h *replicationRequest) {
 	z := s.seeding
-	p.Purpose, p.Position, p.Seed, p.First = command.PurposeSeed, z.mark, z.token, z.next
+	p, sent := sd.addBatch(s, h, command.PurposeSeed)
+	p.Position, p.Seed, p.First = z.mark, z.token, z.next
+	sent.hasMessages = z.ready.Slots > 0
+	s.maxSent = max(s.maxSent, z.mark.Number)
 	for _, batch := range z.ready.Batches {
 		p.Changes = append(p.Changes, command.Change{Batch: batch})
 	}
@@ -201,7 +204,7 @@ func (sd *Sender) packSeed(s *stream, p *command.ChangeBatch) (last uint64) {
 	} else if !z.decoding {
 		sd.queueSeedRead(s)
 	}
-	return z.next - 1
+	sent.last = z.next - 1
 }
 
 // onSeedAck handles the ack for the part of a seed that ends with the change last, and reports whether the mirror has

@@ -49,6 +49,8 @@ type Config struct {
 	// Broker returns the replicated state, which the Sender only reads. Now returns the cluster time in milliseconds.
 	Broker func() *broker.Broker
 	Now    func() int64
+	// SharedLevel returns the highest level that this set and the other site have.
+	SharedLevel func() api.SharedLevel
 	// Go runs work on another goroutine and then on the loop. Read is the barrier for a linearizable read. See engine.Config.
 	Go   func(work, then func())
 	Read func(done func(error))

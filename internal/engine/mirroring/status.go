@@ -99,6 +99,7 @@ func (sd *Sender) Stats() (sum Stats) {
 	visited := l.watched
 	l.watched = make(map[api.ShardID]*stream) // a map that is emptied stays slow to visit
 	sum.Active = len(l.streams)
+	sum.BufferedBytes = l.queues[api.AsyncMode].bufferedBytes + l.queues[api.SyncMode].bufferedBytes
 	for unit := range visited {
 		s := l.streams[unit]
 		if s == nil {
@@ -119,7 +120,7 @@ func (sd *Sender) Stats() (sum Stats) {
 		if s.Mode != api.SiteAsync {
 			mode = api.SyncMode
 		}
-		sum.Behind[mode], sum.BufferedBytes = sum.Behind[mode].Plus(s.lag(sd.cfg.Now())), sum.BufferedBytes+s.bytes
+		sum.Behind[mode] = sum.Behind[mode].Plus(s.lag(sd.cfg.Now()))
 		count(&sum.HandingOver, s.Role == broker.Standby)
 		count(&sum.Degraded, s.Degraded && mode == api.SyncMode)
 		count(&sum.Stalled, sd.stalled(s))

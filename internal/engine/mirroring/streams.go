@@ -42,6 +42,9 @@ type stream struct {
 	linkMode      api.LinkMode // asynchronous while the unit is degraded, otherwise synchronous
 	queued        bool         // the stream is in a modeQueue's due list
 
+	request *replicationRequest // the last request to which the stream has added a change batch
+	batch   int                 // index of that change batch
+
 	acked          uint64                  // highest change number of the current failover epoch that the mirror has acknowledged; 0: unknown
 	mirrorPosition api.ReplicationPosition // the mirror's presumed position; only for reporting lag, never for releasing a reply
 	lagSince       int64                   // the set's time of the oldest change that the mirror is missing; 0: none
@@ -65,7 +68,7 @@ type stream struct {
 	unchecked bool
 
 	unacked   []change // changes that the mirror has not acknowledged, without gaps, oldest first
-	bytes     int      // memory used by unacked
+	bytes     int      // memory used by unacked, including the messages that it shares with other streams
 	needsSeed bool     // changes were dropped, and none are buffered until the next seed begins
 
 	acks backlog.Meter // how fast unacked drains
@@ -89,8 +92,9 @@ type stream struct {
 // change is a buffered change: the operations of one log entry on one placement unit.
 type change struct {
 	command.Change
-	slots int   // messages in it
-	at    int64 // the set's time when it was buffered
+	slots int          // messages in it, or that it borrows
+	group *changeGroup // set if Shared is set
+	at    int64        // the set's time when it was buffered
 }
 
 // retryPause is a pause that doubles with each consecutive failure. Both fields are in milliseconds.
@@ -150,8 +154,10 @@ func (sd *Sender) updateStream(unit api.ShardID) *stream {
 	if t.Degraded {
 		linkMode = api.AsyncMode
 	}
-	sd.leadership.queues[s.linkMode].bufferedBytes -= s.bytes
-	sd.leadership.queues[linkMode].bufferedBytes += s.bytes
+	for i := 0; i < len(s.unacked) && linkMode != s.linkMode; i++ {
+		sd.leadership.release(s.linkMode, &s.unacked[i])
+		sd.leadership.hold(linkMode, &s.unacked[i])
+	}
 	s.Mirror, s.linkMode = t, linkMode
 	sd.leadership.watched[unit] = s
 	return s
@@ -188,24 +194,32 @@ func (sd *Sender) Append(batch *command.Batch, out *broker.Output) {
 	for _, unit := range out.Mirrors {
 		sd.updateStream(unit)
 	}
+	grouped := sd.extractGroups(batch, out)
 	changes := sd.cfg.Broker().ExtractChanges(batch, out, func(unit api.ShardID) bool {
 		s := sd.leadership.streams[unit]
-		return s != nil && !s.needsSeed
+		return s != nil && !s.needsSeed && grouped[unit].group == nil
 	})
 	for _, unit := range out.Mirrors {
 		s, p := sd.leadership.streams[unit], changes[unit]
 		if s == nil {
 			continue
 		}
-		if s.lagSince == 0 && (p.Data != nil || s.Position.Number > s.mirrorPosition.Number) {
+		c, isGrouped := grouped[unit]
+		if !isGrouped {
+			c = change{Batch: p.Data, slots: p.Slots}
+		}
+		if s.lagSince == 0 && (c.Batch != nil || s.Position.Number > s.mirrorPosition.Number) {
 			s.lagSince = sd.cfg.Now()
 		}
 		switch n := len(s.unacked); {
-		case p.Data == nil:
+		case c.Batch == nil:
 		case p.Err != nil || n > 0 && s.unacked[n-1].Position.Number+1 != s.Position.Number:
 			sd.dropChanges(s)
 		default:
-			sd.bufferChange(s, change{command.Change{Position: s.Position, Sum: sd.cfg.Broker().SumOf(unit), Batch: p.Data}, p.Slots, sd.cfg.Now()})
+			c.Position = s.Position
+			c.Sum = sd.cfg.Broker().SumOf(unit)
+			c.at = sd.cfg.Now()
+			sd.bufferChange(s, c)
 		}
 	}
 }
@@ -217,7 +231,12 @@ func (sd *Sender) bufferChange(s *stream, c change) {
 		s.sent = min(s.sent, c.Position.Number-1)
 	}
 	l, limit := &sd.leadership.queues[s.linkMode], MaxBufferedRequests*sd.cfg.RequestBytes
-	s.unacked, s.bytes, l.bufferedBytes = append(s.unacked, c), s.bytes+c.size(), l.bufferedBytes+c.size()
+	s.unacked = append(s.unacked, c)
+	s.bytes += c.size()
+	sd.leadership.hold(s.linkMode, &c)
+	if c.group != nil {
+		c.group.members = append(c.group.members, groupMember{s, c.Position.Number})
+	}
 	sd.leadership.unsettled[s.Unit] = s
 	if l.bufferedBytes <= limit {
 		return
@@ -234,12 +253,25 @@ func (sd *Sender) bufferChange(s *stream, c change) {
 	}
 }
 
-// size estimates the memory that a change uses.
-func (c *change) size() int { return len(c.Batch) + 96 }
+// size estimates the memory that a change keeps in use.
+func (c *change) size() int {
+	size := len(c.Batch) + 96
+	if c.group != nil {
+		size += c.group.bytes
+	}
+	return size
+}
+
+// buffered returns the change with this number, which must be in the buffer.
+func (s *stream) buffered(number uint64) *change {
+	return &s.unacked[number-s.unacked[0].Position.Number]
+}
 
 // dropChanges discards the stream's buffered changes, and stops buffering until the next seed begins.
 func (sd *Sender) dropChanges(s *stream) {
-	sd.leadership.queues[s.linkMode].bufferedBytes -= s.bytes
+	for i := range s.unacked {
+		sd.leadership.release(s.linkMode, &s.unacked[i])
+	}
 	s.unacked, s.bytes, s.needsSeed = nil, 0, true
 }
 
@@ -248,7 +280,7 @@ func (sd *Sender) trim(s *stream) {
 	for len(s.unacked) > 0 && s.unacked[0].Position.Number <= s.acked {
 		s.acks.Done(sd.cfg.Now(), s.unacked[0].at, s.unacked[0].size())
 		s.bytes -= s.unacked[0].size()
-		sd.leadership.queues[s.linkMode].bufferedBytes -= s.unacked[0].size()
+		sd.leadership.release(s.linkMode, &s.unacked[0])
 		s.unacked[0], s.unacked = change{}, s.unacked[1:]
 	}
 	if len(s.unacked) == 0 {

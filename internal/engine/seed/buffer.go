@@ -15,13 +15,13 @@ type Buffer struct {
 	positions int // in operations that share bodies
 }
 
-// positionCost is the bytes that count for a position that shares its body. Such a position adds almost nothing to the
+// PositionCost is the bytes that count for a position that shares its body. Such a position adds almost nothing to the
 // size of a part, but the receiver indexes and traces it on its loop. A part of 1 MiB thus has about 16,000 positions
 // at most.
-const positionCost = 64
+const PositionCost = 64
 
 // Cost returns the size of the changes, plus the receiver's work for shared bodies converted to bytes.
-func (buf *Buffer) Cost() int { return buf.Bytes + buf.positions*positionCost }
+func (buf *Buffer) Cost() int { return buf.Bytes + buf.positions*PositionCost }
 
 // TryAdd adds a change and reports whether there was room. The first change always fits.
 func (buf *Buffer) TryAdd(p broker.Change) bool {

@@ -57,7 +57,7 @@ func (p *sharedPart) fill(m *laneMerge, index *msgindex.Log, limit int) *Unreada
 	for cost := 0; len(m.lanes) > 0 && cost < limit && len(p.bodies) < api.MaxSlots; {
 		lanes, common := m.takeFirst()
 		first := lanes[0].runs[0]
-		costOfBody := int(first.Bytes)/int(first.N) + len(lanes)*positionCost
+		costOfBody := int(first.Bytes)/int(first.N) + len(lanes)*PositionCost
 		untilLimit := (limit - cost + costOfBody - 1) / costOfBody
 		n := uint16(min(int(common), untilLimit, api.MaxSlots-len(p.bodies)))
 		for _, l := range lanes {

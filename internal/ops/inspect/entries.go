@@ -283,7 +283,7 @@ func (e *entries) readOps(out *Entry, data []byte) error {
 		switch c := op.Call.(type) {
 		case *api.Send:
 			o.Delay = c.Delay.Milliseconds()
-		case *api.Spread:
+		case *api.Spread, *command.ShareMessages:
 			o.Queue = "several queues"
 		case *api.RaiseLevel:
 			o.Queue, o.Level = "", c.Level
@@ -297,7 +297,7 @@ func (e *entries) readOps(out *Entry, data []byte) error {
 			o.Epoch, followed = c.Epoch, c.Ops+1
 		}
 		for i := range op.N {
-			o.Bodies = append(o.Bodies, e.body(data, out.Index, op.First+uint16(i), &b))
+			o.Bodies = append(o.Bodies, e.body(data, out.Index, op.SlotOf(uint16(i)), &b))
 		}
 		out.Ops = append(out.Ops, o)
 		parts = append(parts, o.text())
@@ -370,7 +370,8 @@ func (o *Operation) text() string {
 // countOf returns the number of messages, handles or positions that an operation covers, or 0 if no count applies.
 func countOf(op *command.Op) int {
 	switch c := op.Call.(type) {
-	case *api.Send, *api.Transfer, *api.Prepare, *api.Publish, *api.ReplayPage, *command.Stage, *command.StageShared:
+	case *api.Send, *api.Transfer, *api.Prepare, *api.Publish, *api.ReplayPage, *command.Stage, *command.StageShared,
+		*command.ShareMessages:
 		return op.N
 	case *api.ChangeDelay:
 		return len(c.Positions)
