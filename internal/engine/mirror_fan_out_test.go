@@ -281,3 +281,87 @@ func TestFanOutReachesTheMirrorsDespiteFaults(t *testing.T) {
 		f.requireMirrored()
 	}
 }
+
+// seedAfter runs traffic during an outage, after which all queues need seeds.
+func (f *fanOut) seedAfter(traffic func()) {
+	f.partition(true)
+	traffic()
+	f.a.settle()
+	f.a.restart()
+	f.a.wire.down = false
+	f.b.wire.down = false
+	f.a.pass(time.Second)
+}
+
+func TestSeedsOfQueuesShareBodies(t *testing.T) {
+	f := newFanOut(t, asynchronous(20)...)
+	f.grouped = true
+	rng := rand.New(rand.NewPCG(1, 2))
+	f.seedAfter(func() {
+		for range 20 {
+			f.submitSpread(5, func(queue int) bool { return queue == 0 || rng.IntN(2) == 0 })
+			f.submitSend(f.queues[rng.IntN(20)])
+			f.a.settle()
+		}
+	})
+	before := f.a.wire.bytes
+	f.flow()
+	require.Equal(t, f.published, f.b.storedBodies())
+	require.Less(t, f.a.wire.bytes-before, 3*f.published*f.bodyBytes)
+	f.requireMirrored()
+}
+
+func TestInterruptedSeedsKeepSharingBodies(t *testing.T) {
+	f := newFanOut(t, asynchronous(5)...)
+	f.seedAfter(func() { f.spread(100) })
+	for i := 1; len(f.a.wire.waiting) > 0; i++ {
+		f.a.wire.next(i%15 == 0)
+		f.a.pass(300 * time.Millisecond)
+	}
+	require.Less(t, f.b.storedBodies(), 200, "parts behind a lost one are logged, but refused")
+	held := map[store.Ref]bool{}
+	for _, id := range f.queues {
+		f.b.eachRun(id, func(_ int64, r msgindex.Run) {
+			for i := range r.N {
+				held[store.Ref{Index: r.Index, Slot: r.Slot + i}] = true
+			}
+		})
+	}
+	require.Len(t, held, 100)
+	f.requireMirrored()
+}
+
+func TestSeedOfASmallQueueDoesNotWaitForOlderBacklogs(t *testing.T) {
+	f := newFanOut(t, asynchronous(3)...)
+	f.seedAfter(func() {
+		f.submitSpread(200, func(queue int) bool { return queue > 0 })
+		f.spread(2)
+	})
+	for f.b.m.Broker().MirrorStatus(f.queues[0]).Position.Messages == 0 {
+		f.a.wire.next(false)
+		f.a.settle()
+	}
+	require.Less(t, f.b.storedBodies(), 50)
+	f.requireMirrored()
+}
+
+func TestDamagedBodyStopsOnlyTheSeedsThatNeedIt(t *testing.T) {
+	f := newFanOut(t, asynchronous(2)...)
+	f.seedAfter(func() {
+		f.spread(2)
+		f.submitSpread(1, func(queue int) bool { return queue == 0 })
+		f.a.settle()
+		f.spread(5)
+	})
+	var runs []msgindex.Run
+	f.a.eachRun(f.queues[0], func(_ int64, r msgindex.Run) { runs = append(runs, r) })
+	damaged := store.Ref{Index: runs[1].Index, Slot: runs[1].Slot}
+	f.a.lost[damaged] = command.ErrDamaged
+	f.flow()
+	require.Zero(t, f.b.m.Broker().MirrorStatus(f.queues[0]).Position.Messages)
+	require.EqualValues(t, 7, f.b.m.Broker().MirrorStatus(f.queues[1]).Position.Messages)
+
+	delete(f.a.lost, damaged)
+	f.pass(2 * time.Second)
+	f.requireMirrored()
+}

@@ -31,6 +31,7 @@ type modeQueue struct {
 	seedReads    []seedRead // seeds whose next part must be read
 	readingSeeds bool       // a goroutine is reading seeds
 	seedPart     int        // see adaptSeedPart
+	joint        *jointPart // the last one that was read, until it is sent
 }
 
 // replicationRequest holds change batches that are sent together. At the other site they become one log entry in each set that they
@@ -147,6 +148,8 @@ func (sd *Sender) pack(s *stream, h *replicationRequest) bool {
 			p.Seed = s.listing.token
 			p.First = s.listing.ranges
 		}
+	case z != nil && z.joint != nil:
+		return sd.packJointPart(s, h)
 	case z != nil && !z.fullySent:
 		if !h.tryReserve(z.ready.Cost(), z.ready.Slots) {
 			return false
@@ -165,14 +168,14 @@ func (sd *Sender) pack(s *stream, h *replicationRequest) bool {
 }
 
 // addBatch adds an empty change batch for a stream to a request. The results are valid until the next call.
-func (sd *Sender) addBatch(s *stream, h *replicationRequest, purpose command.Purpose) (*command.ChangeBatch, *sentBatch) {
+func (sd *Sender) addBatch(s *stream, h *replicationRequest, p command.Purpose) (*command.ChangeBatch, *sentBatch) {
 	s.probeDue = false
 	s.request = h
 	s.batch = len(h.changeBatches)
 	clock := sd.cfg.Broker().SenderClock(s.Unit, sd.cfg.Now())
-	h.changeBatches = append(h.changeBatches, command.ChangeBatch{Unit: s.Unit, Purpose: purpose, SenderClock: clock})
+	h.changeBatches = append(h.changeBatches, command.ChangeBatch{Unit: s.Unit, Purpose: p, SenderClock: clock})
 	h.sentBatches = append(h.sentBatches, sentBatch{
-		stream: s, generation: s.generation, purpose: purpose, last: s.sent, newest: s.Position.Number,
+		stream: s, generation: s.generation, purpose: p, last: s.sent, newest: s.Position.Number,
 	})
 	return &h.changeBatches[s.batch], &h.sentBatches[s.batch]
 }

@@ -36,6 +36,7 @@ type seeding struct {
 	seed      *seed.Seed              // the reading goroutine owns seed and holdings until ready is set
 	holdings  seed.Holdings
 	ready     *seed.Buffer // the next part to send; nil: it has not been read yet
+	joint     *jointPart   // set if ready borrows from it
 	decoding  bool         // the last part waits for the ack of the one before it; see seed.Seed.Announced
 	fullySent bool         // the whole seed is sent, so the later changes may follow
 	overtaken bool         // some later changes arrived before the seed and were refused; they must be resent
@@ -82,6 +83,7 @@ func (sd *Sender) beginSeed(s *stream) {
 	}
 	s.listing = nil
 	s.seeding.seed.WithCounts = true
+	s.seeding.seed.MayJoin = sd.sharesBodies() && sd.cfg.Broker().HasArrivals(s.Unit)
 	sd.queueSeedRead(s)
 }
 
@@ -114,6 +116,10 @@ func (sd *Sender) adaptSeedPart(mode api.LinkMode, answered int) {
 	}
 }
 
+func (l *modeQueue) seedPartLimit() int {
+	return min(max(l.seedPart, minSeedPart), l.window.requestBytes())
+}
+
 // readSeeds reads the next parts of the queued seeds off the loop, about one replication request in total.
 func (sd *Sender) readSeeds(l *modeQueue) {
 	if l.readingSeeds || l.bytesInFlight >= l.window.bytes {
@@ -122,15 +128,21 @@ func (sd *Sender) readSeeds(l *modeQueue) {
 	var list []seedRead
 	for ; len(l.seedReads) > 0 && len(list) < maxSeedsPerRead; l.seedReads = l.seedReads[1:] {
 		if w := l.seedReads[0]; sd.isCurrentSeed(w) {
+			if w.seed.ReadsJointly() {
+				break
+			}
 			list = append(list, w)
 		}
 		l.seedReads[0] = seedRead{}
 	}
 	if len(list) == 0 {
+		if len(l.seedReads) > 0 {
+			sd.readJointPart(l)
+		}
 		return
 	}
 	l.readingSeeds = true
-	leadership, limit := sd.leadership, min(max(l.seedPart, minSeedPart), l.window.requestBytes())
+	leadership, limit := sd.leadership, l.seedPartLimit()
 	var loads []*seed.Buffer
 	sd.cfg.Go(func() {
 		for bytes := 0; len(loads) < len(list) && bytes < limit; {
@@ -160,6 +172,8 @@ func (sd *Sender) onMirrorSeedRead(s *stream, part *seed.Buffer) {
 		s.seedRequest = command.PurposeReplace
 	case z.seed.Failed != nil && len(part.Batches) == 0:
 		sd.seedFailed(s, z.seed.Failed)
+	case z.seed.ReadsJointly() && len(part.Batches) == 0:
+		sd.queueSeedRead(s)
 	default:
 		z.ready = part
 	}
@@ -195,6 +209,10 @@ func (sd *Sender) packSeed(s *stream, h *replicationRequest) {
 	s.maxSent = max(s.maxSent, z.mark.Number)
 	for _, batch := range z.ready.Batches {
 		p.Changes = append(p.Changes, command.Change{Batch: batch})
+	}
+	if z.joint != nil {
+		p.Changes[0].Shared = z.joint.Messages
+		z.joint = nil
 	}
 	z.next, z.ready = z.next+uint64(len(p.Changes)), nil
 	z.fullySent = z.seed.Done

@@ -55,6 +55,8 @@ func (m *laneMerge) begin(index *msgindex.Log, missing []posRange) *Unreadable {
 	return nil
 }
 
+func (m *laneMerge) done() bool { return len(m.lanes) == 0 }
+
 // takeFirst removes the lanes whose next position refers to the oldest body, in the order of their keys. Their first runs
 // begin with the same n bodies, to which no other lane refers next. The caller must then call advance.
 func (m *laneMerge) takeFirst() (lanes []*lane, n uint16) {
@@ -144,17 +146,19 @@ func (h laneHeap) Len() int      { return len(h) }
 func (h laneHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 func (h *laneHeap) Push(l any)   { *h = append(*h, l.(*lane)) }
 
-func (h laneHeap) Less(i, j int) bool {
-	a, b := &h[i].runs[0], &h[j].runs[0]
+func (h laneHeap) Less(i, j int) bool { return h[i].before(h[j]) }
+
+func (l *lane) before(other *lane) bool {
+	a, b := &l.runs[0], &other.runs[0]
 	switch {
 	case a.Index != b.Index:
 		return a.Index < b.Index
 	case a.Slot != b.Slot:
 		return a.Slot < b.Slot
-	case h[i].key.Shard != h[j].key.Shard:
-		return h[i].key.Shard < h[j].key.Shard
+	case l.key.Shard != other.key.Shard:
+		return l.key.Shard < other.key.Shard
 	}
-	return h[i].key.Lane < h[j].key.Lane
+	return l.key.Lane < other.key.Lane
 }
 
 func (h *laneHeap) Pop() any {

@@ -35,16 +35,20 @@ var (
 )
 
 // ReadPart puts the next part of a seed into the buffer. It runs off the loop. An outdated seed, which no changes can follow,
-// ends after its messages and omits the state.
+// ends after its messages and omits the state. The buffer stays empty if the seed turns out to be read jointly.
 func (r *Reader) ReadPart(s *Seed, has *Holdings, outdated bool, buf *Buffer) {
 	if !s.planned {
 		s.plan(has)
-		if !s.NeedsReplace && s.mayShareBodies() {
+		switch {
+		case s.NeedsReplace:
+		case s.MayJoin:
+			s.planJoint(r.Refs())
+		case s.mayShareBodies():
 			s.Failed = s.merge.begin(r.Refs(), s.missing)
 			s.missing = nil
 		}
 	}
-	if s.NeedsReplace || s.Failed != nil {
+	if s.NeedsReplace || s.Failed != nil || s.ReadsJointly() {
 		return
 	}
 	if len(s.missing) > 0 {

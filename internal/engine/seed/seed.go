@@ -25,10 +25,12 @@ type Seed struct {
 	level api.SetLevel
 
 	WithCounts bool // the state's parts bring the counts of discarded and filtered messages
+	MayJoin    bool // the unit is a queue, and its messages are read with those of other queues; see ReadsJointly
 
 	planned bool       // missing has been computed
-	missing []posRange // messages still to send, in order; empty if merge has them
+	missing []posRange // messages still to send, in order, except those that merge has
 	merge   laneMerge  // the lanes with messages still to send, if these may share bodies
+	unread  uint64     // positions in merge, if MayJoin is set
 	encoded []byte     // the encoded state
 	offset  int        // start of the part of encoded that is not sent yet
 	large   bool       // the receiver should decode the state off its loop

@@ -11,8 +11,8 @@ import (
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
-// sharedPart is a part of a topic's seed. It has each of its bodies with all the missing positions that refer to that
-// body next, so a seed that is interrupted after any part does not need those bodies again.
+// sharedPart is a part of a topic's seed, or a JointPart. It has each of its bodies with all the missing positions that
+// refer to that body next, so a seed that is interrupted after any part does not need those bodies again.
 type sharedPart struct {
 	bodies []store.Ref
 	runs   []command.SharedRun // in the order of their slots, which index bodies; so those of a lane ascend
@@ -52,9 +52,16 @@ func (r *Reader) stageShared(s *Seed, has *Holdings, buf *Buffer) {
 	buf.positions += positions
 }
 
+// merger is a laneMerge or a jointMerge.
+type merger interface {
+	done() bool
+	takeFirst() (lanes []*lane, n uint16)
+	advance(index *msgindex.Log, n uint16) *Unreadable
+}
+
 // fill takes bodies and their positions from the merge, until their cost reaches limit. See Buffer.Cost.
-func (p *sharedPart) fill(m *laneMerge, index *msgindex.Log, limit int) *Unreadable {
-	for cost := 0; len(m.lanes) > 0 && cost < limit && len(p.bodies) < api.MaxSlots; {
+func (p *sharedPart) fill(m merger, index *msgindex.Log, limit int) *Unreadable {
+	for cost := 0; !m.done() && cost < limit && len(p.bodies) < api.MaxSlots; {
 		lanes, common := m.takeFirst()
 		first := lanes[0].runs[0]
 		costOfBody := int(first.Bytes)/int(first.N) + len(lanes)*PositionCost
