@@ -43,3 +43,6 @@ const FeatureSharedBodies = SharedLevel(Level10)
 
 // FeatureSharedBodiesInSet: a log entry may have command.ShareMessages, and operations with command.Op.Borrowed.
 const FeatureSharedBodiesInSet = SetLevel(FeatureSharedBodies)
+
+// FeatureMeteredPrepares: the size of a prepared message in a copy or mirror omits the bytes that are not usage.
+const FeatureMeteredPrepares = SetLevel(Level10)

@@ -443,6 +443,9 @@ func (m *Machine) add(c *Call) (added, full bool) {
 		return added, !added
 	}
 	if call, ok := c.req.Call.(*api.MirrorControl); ok { // the unit may have no shard
+		if call.Step == api.MirrorHandOver {
+			m.addLastWeights(c.req.Shard)
+		}
 		c.op = m.builder.Ops()
 		m.builder.Add(command.Op{Shard: c.req.Shard, Call: call})
 		return true, false

@@ -90,3 +90,13 @@ func (m *Machine) addWeight(s *shard) {
 	}
 	m.builder.Add(command.Op{Shard: s.id, Call: &command.CorrectUsage{Out: h.out.Swap(0), First: h.first.Swap(0)}})
 }
+
+// addLastWeights adds the size corrections of a unit that is about to be handed over. Its shards have no next operation
+// at this site, so the estimates would stay in the usage.
+func (m *Machine) addLastWeights(unit api.ShardID) {
+	for _, id := range m.b.ShardsOfUnit(unit) {
+		if s := m.views.byID[id]; s != nil {
+			m.addWeight(s)
+		}
+	}
+}

@@ -62,3 +62,44 @@ func TestJoinedRequestsCountEach(t *testing.T) {
 	api.ReadMetered(r.do(api.Request{Call: &api.ReadMeters{}}).Meters, func(one *api.Metered) { requests += one.Counts.Requests })
 	require.EqualValues(t, 9, requests)
 }
+
+func TestBytesOutEqualBytesInAfterSwitchovers(t *testing.T) {
+	attributes := []api.PackedAttributes{api.PackedAttributes{}.WithKeys(api.MessageKeys{GroupID: "g"})}
+	for name, isPrepared := range map[string]bool{"sent": false, "prepared": true} {
+		t.Run(name, func(t *testing.T) {
+			p := twoSites(t, api.SiteWait, func(a *api.ShardAttributes) {
+				a.Groups.FIFO = !isPrepared
+				a.Transaction = api.TransactionPolicy{On: isPrepared, FirstQueryInterval: time.Hour, MaxQueryCount: 1}
+			})
+			var commits []api.Decision
+			for _, body := range []string{"a long message", "short"} {
+				bodies := [][]byte{[]byte(body)}
+				if !isPrepared {
+					p.served(&api.Send{Bodies: bodies, Attributes: attributes})
+					continue
+				}
+				headers := []api.PackedAttributes{api.PackedFrom([]byte(`{"a":"b"}`))}
+				id := p.served(&api.Prepare{Bodies: bodies, Attributes: headers, Interval: time.Hour}).IDs[0]
+				commits = append(commits, api.Decision{ID: id, Commit: true})
+			}
+			p.a.mirror(api.MirrorControl{Step: api.MirrorHandOver, SwitchID: 17})
+			p.flow()
+			if isPrepared {
+				p.through(p.b, &api.Decide{Decisions: commits})
+			}
+			first := p.through(p.b, &api.Receive{Max: 1}) // counts with the average size until it is corrected
+			p.b.mirror(api.MirrorControl{Step: api.MirrorHandOver, SwitchID: 34})
+			p.flow()
+			p.served(&api.Delete{Handles: first.Deliveries()})
+			p.served(&api.Delete{Handles: p.served(&api.Receive{Max: 1}).Deliveries()})
+
+			var sum api.Counts
+			for _, r := range []*rig{p.a, p.b} {
+				_, list := r.m.Broker().Meters(r.now)
+				api.ReadMetered(list, func(one *api.Metered) { sum.Add(&one.Counts) })
+			}
+			require.EqualValues(t, 2, sum.Out)
+			require.Equal(t, sum.InBytes, sum.OutBytes)
+		})
+	}
+}

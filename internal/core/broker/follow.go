@@ -208,7 +208,8 @@ func (b *Broker) placeStaged(op *command.Op, c *command.Stage, note func(lane in
 	slot := op.First
 	for _, run := range c.Runs {
 		if run.Lane == PreparedLane {
-			h := queue.PreparedMessage{ID: api.MsgID(run.Seq), Index: b.index, Slot: slot, Bytes: b.batch.BodyBytes(slot, 1), Sent: run.Sent}
+			h := queue.PreparedMessage{ID: api.MsgID(run.Seq), Index: b.index, Slot: slot, Sent: run.Sent}
+			h.Bytes = b.preparedBytes(b.batch, slot, 1)
 			if notePrepared(h) {
 				b.relocated(op.Shard, PreparedLane, run.Seq, h.ID, out)
 			}

@@ -128,6 +128,14 @@ func (b *Broker) Mirrors(from api.ShardID, yield func(api.ShardID) bool) {
 	sorted.AsMap(&b.ownerships).Ascend(from, func(id api.ShardID, t *ownership) bool { return !t.mirrored() || yield(id) })
 }
 
+// ShardsOfUnit returns the ids of a placement unit's shards.
+func (b *Broker) ShardsOfUnit(unit api.ShardID) (ids []api.ShardID) {
+	for _, m := range b.members(unit) {
+		ids = append(ids, m.id)
+	}
+	return ids
+}
+
 // OutdatedCopies reports whether the set keeps a state of some unit that does not follow the unit's deletions: for the reconciliation
 // report of a forced failover, or during a relocation.
 func (b *Broker) OutdatedCopies() (failover, relocation bool) {

@@ -20,8 +20,8 @@ type Properties struct {
 //
 //	0         the message was first stored here, and the slot holds only its body
 //	2^64-1-n  the slot holds properties followed by the body; no message has such an id. n is at most maxUnmetered, and is the size
-//	          that substitutions add to the properties (level 4). It is in the slot table, because usage must not depend on
-//	          a body that may be damaged.
+//	          that substitutions (level 4) and WithID add to the properties. It is in the slot table, because usage
+//	          must not depend on a body that may be damaged.
 //	other     the message's original id; the slot holds only its body
 //
 // The format of properties, with numbers little endian:
@@ -45,6 +45,7 @@ const maxUnmetered = 1<<16 - 1
 func hasProperties(origin uint64) bool { return origin >= originHasProperties-maxUnmetered }
 
 // Unmetered returns the bytes of a stored message that do not count as usage. A queue does not pay for the substitutions of other queues.
+// Nor does the id count that a copy or mirror adds, because the message has arrived without it.
 func Unmetered(origin uint64) int {
 	if !hasProperties(origin) {
 		return 0
@@ -155,6 +156,7 @@ func (m Stored) WithID(id api.MsgID) Stored {
 	case hasProperties(m.Origin) && len(m.Body) > 0 && m.Body[0]&hasID == 0:
 		head := append(make([]byte, 0, 8+len(m.Body)), m.Body[0]|hasID)
 		m.Body = append(binary.LittleEndian.AppendUint64(head, uint64(id)), m.Body[1:]...)
+		m.Origin = originHasProperties - uint64(min(Unmetered(m.Origin)+8, maxUnmetered))
 	}
 	return m
 }
