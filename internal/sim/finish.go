@@ -116,6 +116,7 @@ func (w *world) readFinalCounts() {
 		return
 	}
 	w.oracle.checkMessagesReadable()
+	w.checkStandbyBytes()
 	w.checkErasure(w.countAndDrain)
 }
 

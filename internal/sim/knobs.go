@@ -50,6 +50,8 @@ type knobs struct {
 	operations bool // the two sites run the operations workload
 	secondSite int  // the site.number setting of the second site in that workload
 
+	fanOut        bool // see fan_out.go
+	fanOutInStep  bool // its queues have one site policy, and no fault or relocation separates them
 	backlogs      bool // see backlogs.go
 	releasesForks bool // a promoted unit stops keeping the messages of its fork point before the old site reports
 
@@ -115,6 +117,7 @@ func newKnobs(cfg Config) knobs {
 	if s := newStream(cfg.Seed, "topic backlogs"); (k.relocates || cfg.Sites) && !k.operations && s.chance(35) {
 		k.topicBacklogs = true
 	}
+	k.fanOut = cfg.Sites && !k.operations && newStream(cfg.Seed, "fan-out").chance(20)
 	k.groups = !k.operations && newStream(cfg.Seed, "groups").chance(50)
 	if k.deletesMost {
 		k.snapshotBytes, k.segmentSize = min(k.snapshotBytes, 4<<10), min(k.segmentSize, 16<<10)
@@ -262,6 +265,7 @@ func (w *world) makeQueues() {
 			return q
 		})
 	}
+	w.makeFanOut()
 	w.makePushes(add)
 	w.shareDeadLetters()
 	w.makeMoves(add)

@@ -177,9 +177,14 @@ func (p *sitePair) addQueue() {
 	}
 	q := w.addQueue("born linked", pick(p.rng, w.home().setIDs()))
 	q.attrs.Site = api.SitePolicy{Home: w.home().id, Mode: api.SiteMode(p.rng.IntN(int(api.SiteWait) + 1))}
+	p.openLinked(q, 8000)
+}
+
+// openLinked opens a queue that was added after the link, and starts its clients with the numbers from first on.
+func (p *sitePair) openLinked(q *queue, first int) {
+	w := p.w
 	w.metadata.patchRecord(q)
 	p.units = append(p.units, q)
-	const first = 8000
 	w.newActor(q, first).openQueue(func() {
 		w.home().opened[q.unit] = true
 		w.startClients(q, first)

@@ -100,6 +100,7 @@ type world struct {
 	history     check.History
 	queues      []*queue
 	topics      []*topic
+	fanOut      *topic // see fan_out.go; nil in most seeds
 	movers      movers
 	jobRunners  jobRunners
 	faults      []*fault
