@@ -62,13 +62,16 @@ func (m *maker) sites() {
 		s.createQueue("created", client.Settings{})
 		s.ok(awaitReplicated(m.ctx, addressesOf(a)))
 	}
-	s.part = "before-the-link"
+	s.part = beforeTheLink
 	s.send("logs", 2, 0)
 	if levelOf(m.r.Release) >= api.Level6 {
 		(&features{scene: s, servers: a}).filteredMessage("seeded")
 	}
 	if levelOf(m.r.Release) >= api.Level9 {
 		(&features{scene: s, servers: a}).seededSharedBodies()
+	}
+	if levelOf(m.r.Release) >= api.Level10 {
+		(&features{scene: s, servers: a}).queuesSharingBodies()
 	}
 	a.Link(b)
 	traffic("linked")
@@ -191,6 +194,9 @@ func (f *features) mirrored() {
 		f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, f.replaysFromBeforeTheHistory())
 		f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, adminapi.Subject{Name: f.sqsExtensions()})
 		f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, f.replaysBehindBacklogs()...)
+	}
+	if levelOf(f.r.Release) >= api.Level10 {
+		f.queuesSharingBodies()
 	}
 }
 
