@@ -132,7 +132,7 @@ func (f *features) replaysBehindBacklogs() (topics []adminapi.Subject) {
 		status := subscriptionQuery("GetSubscriptionAttributes", topic)
 		f.awaitOnly(status, `"replayAcceptedMsgNum":1`)
 		f.add(status, `"replayState":"running"`)
-		f.use(agentReceive(topic, id).ignoring("receiptHandle", "firstDequeueTimeMs", "nextVisibleTimeMs"), earlier)
+		f.use(receiveBehindReplay(topic, id), earlier)
 		topics = append(topics, adminapi.Subject{Name: topic, Topic: true})
 	}
 	return topics
@@ -146,7 +146,7 @@ func (f *features) cancelledReplay() {
 	f.ok(err)
 
 	f.await(subscriptionQuery("GetSubscriptionAttributes", topic), `"replayState":"cancelled"`, `"msgCount":1`)
-	f.use(agentReceive(topic, id).ignoring("receiptHandle", "firstDequeueTimeMs", "nextVisibleTimeMs"), later)
+	f.use(receiveBehindReplay(topic, id), later)
 }
 
 // replayedDeadLetter leaves the dead letter of a replayed message, and its trace.
@@ -207,4 +207,9 @@ func (f *features) rewindPermission() {
 // auditedReplays returns the query for the audit records of replays.
 func auditedReplays() query {
 	return query{Path: adminapi.ListAuditRecords.Path + "?search=RewindSubscription", Only: "records", Grows: true}
+}
+
+// receiveBehindReplay is an agent's receive without the members that depend on the time, such as the wait for a replay.
+func receiveBehindReplay(topic, id string) query {
+	return agentReceive(topic, id).ignoring("receiptHandle", "firstDequeueTimeMs", "nextVisibleTimeMs", "uncountedMs")
 }
