@@ -93,7 +93,9 @@ func (a *app) replay() {
 	})
 	publish(10)
 	a.awaitDelivered(topic)
-	a.eventually("a late subscriber gets what an early one got", requestLimit+deliveryLimit, func() error {
+	// The replay ends long before its consumer, which gets one message of each FIFO group for two requests.
+	limit := requestLimit + deliveryLimit + time.Duration(len(red))*20*time.Millisecond
+	a.eventually("a late subscriber gets what an early one got", limit, func() error {
 		want, earlyErr := early.copyIfHas(red)
 		got, lateErr := late.copyIfHas(red)
 		if err := errors.Join(earlyErr, lateErr); err != nil {
