@@ -292,6 +292,7 @@ func (m *Machine) Close() {
 	m.Abandon()
 	m.memory.closed = true
 	m.chargeMemory(queue.Memory{}, 0)
+	m.chargeQueued(0)
 	for len(m.repairs.active) > 0 {
 		m.repairs.active[0].end(api.ErrStopping)
 	}

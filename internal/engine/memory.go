@@ -21,6 +21,7 @@ const (
 	largePercent     = 1  // of one placement unit; see replicaState.isLarge
 	receivedPercent  = 10 // of the received messages alone, so that no backlog can stop its own consumers
 	newRefsPercent   = 10 // of the references that wait for a snapshot
+	queuedPercent    = 15 // of the calls that wait for an entry, including those that other nodes have forwarded
 	holesPercent     = 20 // of the holes alone, for set.HolesFull; they count for no other share
 )
 
@@ -42,6 +43,7 @@ type Memory struct {
 	dueTimes atomic.Int64 // sum of the memory of api.MemoryOfDueTimes
 	holes    atomic.Int64 // sum of queue.Memory.Holes
 	newRefs  atomic.Int64 // sum of msgindex.Log.Pending
+	queued   atomic.Int64 // sum of memoryUse.queued
 }
 
 // State returns the bytes that the state of messages takes, and the bytes from which large shards refuse sends that need
@@ -82,6 +84,7 @@ func (b *Memory) pressure() (p set.Pressure) {
 type memoryUse struct {
 	state   queue.Memory
 	newRefs int64
+	queued  int // bytes of the calls that wait for an entry; 0 while they are at most minQueued
 
 	peers      set.Pressure
 	peerBudget int64 // see set.MemoryUser
@@ -93,7 +96,30 @@ type memoryUse struct {
 func (m *Machine) countMemory() {
 	if !m.memory.closed {
 		m.chargeMemory(m.b.Memory(), m.refs.Load().Pending())
+		m.chargeQueued(m.queue.bytes())
 	}
+}
+
+func (m *Machine) chargeQueued(bytes int) {
+	if bytes <= minQueued {
+		bytes = 0
+	}
+	if bytes != m.memory.queued {
+		m.cfg.Memory.queued.Add(int64(bytes - m.memory.queued))
+		m.memory.queued = bytes
+	}
+}
+
+// queueLimit returns how many bytes may wait for an entry: twice what the node's leaders leave free of their share. So
+// the leaders together stay within that share, and a stalled set leaves a third of it to the others.
+func (m *Machine) queueLimit() int {
+	budget := m.cfg.Memory
+	if budget.Limit == 0 || m.memory.closed {
+		return maxQueued
+	}
+	m.chargeQueued(m.queue.bytes())
+	free := budget.Limit/100*queuedPercent - budget.queued.Load()
+	return int(min(max(2*free, minQueued), maxQueued))
 }
 
 func (m *Machine) chargeMemory(state queue.Memory, newRefs int64) {

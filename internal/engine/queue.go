@@ -10,7 +10,8 @@ import (
 
 // Limits on the calls that wait for an entry. A request beyond them is refused as busy before any work is done for it.
 const (
-	// maxQueued is how many bytes may wait.
+	// Between minQueued and maxQueued bytes may wait; see Machine.queueLimit.
+	minQueued = 4 << 20
 	maxQueued = 64 << 20
 	// spareQueued is how many more bytes may wait for requests without bodies. These are small, and receives and deletes free the
 	// capacity that the senders are waiting for.
@@ -40,12 +41,12 @@ func (q *callQueue) add(c *Call, now int64) {
 func (q *callQueue) bytes() int { return q.priority.bytes + q.regular.bytes }
 
 // isFullFor reports whether the queue has no room for the call. The calls of one shard do not close the queue for other shards.
-func (q *callQueue) isFullFor(c *Call, now int64) bool {
+func (q *callQueue) isFullFor(c *Call, limit int, now int64) bool {
 	if len(api.BodiesIn(c.req.Call)) == 0 {
 		return q.bytes() > maxQueued+spareQueued
 	}
-	full := q.bytes() > maxQueued || q.regular.waited(now) > maxQueuedFor || q.priority.waited(now) > maxQueuedFor
-	return full && (q.bytes()+c.size > maxQueued+spareQueued/2 || !q.regular.wouldOvertake(c))
+	full := q.bytes() > limit || q.regular.waited(now) > maxQueuedFor || q.priority.waited(now) > maxQueuedFor
+	return full && (q.bytes()+c.size > limit+spareQueued/2 || !q.regular.wouldOvertake(c))
 }
 
 // callList is a list of waiting calls, in the order in which they get into entries. The calls of one shard keep their order.

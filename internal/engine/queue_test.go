@@ -51,6 +51,28 @@ func TestFullQueueRefusesBodiesFirst(t *testing.T) {
 	require.Equal(t, refused, sends.busy, "there is room again")
 }
 
+// A leader's queue also has the sends that other nodes forward, which the node's front ends do not count.
+func TestLeadersOfANodeShareTheMemoryForTheirQueues(t *testing.T) {
+	budget := &Memory{Limit: 400 << 20} // 60 MiB for the queues
+	send := api.Request{Shard: testShard, Call: &api.Send{Bodies: [][]byte{make([]byte, 1<<20)}}}
+	var leaders []*rig
+	for _, want := range []int{40, 14, 4} {
+		r := newRig(t)
+		r.open(nil)
+		r.m.memory, r.m.cfg.Memory = memoryUse{}, budget
+		var sends outcomes
+		for sends.busy == 0 {
+			r.m.Submit(r.now, send, sends.take)
+		}
+		require.Equal(t, want, r.m.Waiting()>>20)
+		leaders = append(leaders, r)
+	}
+	for _, r := range leaders {
+		r.settle()
+	}
+	require.Zero(t, budget.queued.Load())
+}
+
 // While the oldest request waits too long for an entry, as it does without a majority, new sends are refused. Otherwise they would
 // be stored after their senders had given up. The next entry ends this state.
 func TestSendsAreRefusedWhileQueueIsStuck(t *testing.T) {

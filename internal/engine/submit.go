@@ -39,7 +39,7 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 		m.holdForFloor(c)
 		return
 	}
-	if m.queue.isFullFor(c, m.now) || m.congestedFor(c) {
+	if m.queue.isFullFor(c, m.queueLimit(), m.now) || m.congestedFor(c) {
 		m.refuseForBacklog(c)
 		return
 	}
