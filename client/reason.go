@@ -7,8 +7,11 @@ import (
 	"github.com/opencmq/cmq/client/internal/wire"
 )
 
-// reasonRateQuota is the Reason of an ErrThrottled from a quota that recovers with time, unlike that of connections.
-const reasonRateQuota = "rate_quota"
+// The Reasons of an ErrThrottled that ends with time, unlike that from the quota of connections.
+const (
+	reasonRateQuota     = "rate_quota"
+	reasonRequestMemory = "request_memory"
+)
 
 // Args returns the values that Message names, in their order: for example, a parameter's name or a quota.
 func (e *Error) Args() (args []string) {

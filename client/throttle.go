@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// DefaultThrottleWait is how long one call waits in total for a rate quota of the account.
+// DefaultThrottleWait is how long one call waits in total for a rate quota of the account, or for a node's memory.
 const DefaultThrottleWait = 30 * time.Second
 
-// WithThrottleWait sets how long one call waits in total while the service rejects it because of a rate quota and says when to
-// retry. These retries do not count against WithRetries, but WithRetries(0) disables them too. A call returns ErrThrottled at once
-// if the wait would end after the limit or after the deadline of its context. notify, unless nil, is called before each wait,
-// possibly by several goroutines at once.
+// WithThrottleWait sets how long one call waits in total while the service rejects it because of a rate quota or a
+// node's memory, and says when to retry. These retries do not count against WithRetries, but WithRetries(0) disables
+// them too. A call returns ErrThrottled at once if the wait would end after the limit or after the deadline of its
+// context. notify, unless nil, is called before each wait, possibly by several goroutines at once.
 func WithThrottleWait(limit time.Duration, notify func(refusal error)) Option {
 	return func(c *Client) error { c.throttleWait, c.onThrottle = limit, notify; return nil }
 }
@@ -28,10 +28,14 @@ func RetryAfter(err error) time.Duration {
 	return refused.retryAfter
 }
 
-// exceedsRate reports whether a request was rejected by a rate quota, which recovers with time, unlike the quota of connections.
+// exceedsRate reports whether a request was rejected by a rate quota, or because other requests fill the node's memory.
+// Both recover with time, unlike the quota of connections.
 func exceedsRate(err error) bool {
 	var refused *Error
-	return RetryAfter(err) > 0 && errors.As(err, &refused) && refused.Reason == reasonRateQuota
+	if RetryAfter(err) == 0 || !errors.As(err, &refused) {
+		return false
+	}
+	return refused.Reason == reasonRateQuota || refused.Reason == reasonRequestMemory
 }
 
 // callerWaits is the key of a context value that makes a call return at once when it exceeds a rate quota, because its caller has a retry loop.

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 type throttling struct {
 	refusals int32
 	wait     time.Duration
+	reason   string // empty: rate_quota
 	asked    atomic.Int32
 }
 
@@ -27,7 +29,7 @@ func (q *throttling) refuse(r *tcptest.Request) *tcptest.Answer {
 		return nil
 	}
 	text := fmt.Sprintf("qps throttling: the account's quota is 1000 bytes a second; try again in %d ms", q.wait.Milliseconds())
-	cause := protowire.AppendString(protowire.AppendTag(nil, 10009, protowire.BytesType), "rate_quota")
+	cause := protowire.AppendString(protowire.AppendTag(nil, 10009, protowire.BytesType), cmp.Or(q.reason, "rate_quota"))
 	cause = protowire.AppendTag(cause, 10011, protowire.VarintType)
 	cause = protowire.AppendVarint(cause, uint64(q.wait.Milliseconds()))
 	return &tcptest.Answer{Result: 10250, Error: text, Raw: cause}
@@ -57,6 +59,17 @@ func TestSendWaitsAsThrottlingAsks(t *testing.T) {
 			require.WithinRange(t, time.Now(), begun.Add(row.took), begun.Add(row.took+2*time.Second), name)
 		})
 	}
+}
+
+func TestSendWaitsForANodesMemoryBeyondItsRetries(t *testing.T) {
+	tcpBubble(t, nil, func(t *testing.T, n *tcptest.Network, c *client.Client) {
+		q := newQueue(t, "q")
+		q.Refuse = (&throttling{refusals: 20, wait: time.Second / 2, reason: "request_memory"}).refuse
+		n.Start("a:1", q.Handle)
+		n.Start("b:1", q.Handle)
+		_, err := c.Queue("q").Send(t.Context(), "x")
+		require.NoError(t, err)
+	})
 }
 
 // The consumer sends no request during the wait, and does not count the wait against the lock of the message that it receives

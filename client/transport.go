@@ -66,6 +66,7 @@ func (t httpTransport) roundTrip(ctx context.Context, to httpAddress, form, dst 
 		return dst, notSent{err}
 	}
 	req.Header.Set("Content-Type", formType)
+	req.Header.Set("User-Agent", requestClient) // for a server that refuses the request without reading its body
 	resp, err := t.c.Do(req)
 	if err != nil {
 		return dst, t.failed(to, conn, err, isDialError(err) || closedWhileIdle(err) || (looking && !found))

@@ -53,7 +53,8 @@ var explanations = []explained{
 	{ErrKeyExpired, "", ""},
 	{ErrKeyUnknown, "", "Check `SecretId`, and that the client connects to the intended cluster."},
 	{ErrTLSRequired, "The node has a certificate, and `tls.required` is not false. The HTTP status is 400.", ""},
-	{ErrThrottled, "The server is overloaded, or the account has exceeded a quota (reasons `rate_quota` and `connection_quota`).", ""},
+	{ErrThrottled, "The server is overloaded, its memory for requests is full (reason `request_memory`), " +
+		"or the account has exceeded a quota (reasons `rate_quota` and `connection_quota`).", ""},
 	{ErrTryAnotherNode, "The node may also have just started.", ""},
 	{ErrBodyTimeout("HOW MUCH"), "The request body arrived too slowly: at less than 1 KB per second, with a pause of 30 s, or not completely within 5 minutes.", ""},
 	{ErrUpgradePending, "", ""},

@@ -25,7 +25,7 @@ type endlessQueue struct {
 
 func newEndlessQueue(nodeMemory int64) *endlessQueue {
 	limits := ReplyLimits{NodeMemory: nodeMemory, MaxMessage: 1 << 20}
-	return &endlessQueue{body: make([]byte, 1<<20), memory: NewReplyMemory(NewMemory(256<<20), limits, nil)}
+	return &endlessQueue{body: make([]byte, 1<<20), memory: NewReplyMemory(limits, nil)}
 }
 
 func (q *endlessQueue) batch(n int) (*api.Reply, error) {
@@ -102,7 +102,7 @@ func TestStalledConsumersNeitherExhaustMemoryNorStarveOthers(t *testing.T) {
 			servedWithin := func(limit time.Duration, name string, reader *Reader) {
 				synctest.Sleep(7300 * time.Millisecond)
 				require.LessOrEqual(t, q.locked.Load(), int64(80))
-				require.GreaterOrEqual(t, q.memory.port.Reserved(), q.locked.Load()<<20)
+				require.GreaterOrEqual(t, q.memory.Unread(), q.locked.Load()<<20)
 				began := time.Now()
 				require.Positive(t, q.consume(ctx, name, reader, 0))
 				require.LessOrEqual(t, time.Since(began), limit)
@@ -112,12 +112,11 @@ func TestStalledConsumersNeitherExhaustMemoryNorStarveOthers(t *testing.T) {
 				servedWithin(readTime, "other", new(Reader))
 				servedWithin(readTime, "q", new(Reader))
 			}
-			require.True(t, q.memory.port.Of("producer").Reserve(128<<20))
 			stop()
 			stalled.Wait()
 			require.Zero(t, q.locked.Load())
 			require.Equal(t, lock == time.Minute, q.released.Load(), "only a long lock leaves time for a release")
-			require.EqualValues(t, 128<<20, q.memory.port.Reserved())
+			require.Zero(t, q.memory.Unread())
 			require.Equal(t, 10, q.consume(t.Context(), "q", new(Reader), 0))
 		})
 	}
@@ -194,7 +193,7 @@ func TestResponseCountsWithItsEncodedLength(t *testing.T) {
 	_, err := r.Peek(t.Context(), Target{}, 1, q.batch)
 	require.NoError(t, err)
 	r.Encoded(6 << 20)
-	require.EqualValues(t, 7<<20+fieldBytes, q.memory.port.Reserved())
+	require.EqualValues(t, 7<<20+fieldBytes, q.memory.Unread())
 	r.Free()
-	require.Zero(t, q.memory.port.Reserved())
+	require.Zero(t, q.memory.Unread())
 }

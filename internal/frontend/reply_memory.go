@@ -32,7 +32,6 @@ type ReplyLimits struct {
 //   - trial lets the other connections show that they are fast, with one message and one after another. A slow client
 //     loses its turn after readTime, so this part fills no faster than write timeouts empty it.
 type ReplyMemory struct {
-	port       *Memory
 	clock      clock.Clock
 	maxMessage int64
 	polls      openPolls
@@ -40,7 +39,6 @@ type ReplyMemory struct {
 
 	mu                  sync.Mutex
 	common, fast, trial replyPart
-	charged             int64          // to port
 	waiting             []*claim       // oldest first
 	waitingAt           map[source]int // counts waiting; no value is 0
 	onTrial             *claim         // nil: the next trial may begin
@@ -90,11 +88,11 @@ func (c *claim) batch() int {
 	return c.least
 }
 
-// NewReplyMemory returns a ReplyMemory with a fifth of the node's memory. Its replies also count towards port.
-func NewReplyMemory(port *Memory, limits ReplyLimits, c clock.Clock) *ReplyMemory {
-	eighth := cmp.Or(limits.NodeMemory, 800<<20) / 5 / 8
+// NewReplyMemory returns a ReplyMemory with a fifth of the node's memory.
+func NewReplyMemory(limits ReplyLimits, c clock.Clock) *ReplyMemory {
+	eighth := cmp.Or(limits.NodeMemory, defaultBudget) / 5 / 8
 	return &ReplyMemory{
-		port: port, clock: clock.OrReal(c), maxMessage: limits.MaxMessage, waitingAt: map[source]int{},
+		clock: clock.OrReal(c), maxMessage: limits.MaxMessage, waitingAt: map[source]int{},
 		common: replyPart{limit: 4 * eighth}, trial: replyPart{limit: 3 * eighth}, fast: replyPart{limit: eighth},
 	}
 }
@@ -107,11 +105,13 @@ func (m *ReplyMemory) chargeLocked(c *claim, part *replyPart, unread, allowed in
 	part.unread += unread - c.unread
 	part.allowed += allowed - c.allowed
 	c.part, c.unread, c.allowed = part, unread, allowed
+}
 
-	// Requests keep half of the port's memory, so that slow consumers do not stop producers.
-	charged := min(m.common.unread+m.fast.unread+m.trial.unread, m.port.limit/2)
-	m.port.used.Add(charged - m.charged)
-	m.charged = charged
+// Unread returns the bytes of the replies that are not read yet.
+func (m *ReplyMemory) Unread() int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.common.unread + m.fast.unread + m.trial.unread
 }
 
 // hasWaiters reports whether reads of the source wait for memory.

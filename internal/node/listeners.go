@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -41,6 +42,7 @@ func (n *Node) startFrontends() {
 		backend.Encrypts = n.clusterEncrypts
 	}
 	pages := n.newConsole(backend)
+	memory := frontend.NewMemory(n.opt.Memory)
 	n.httpServer = cmqhttp.New(cmqhttp.Config{
 		Pages: pages, PagesPath: n.opt.Console, Admin: http.HandlerFunc(n.serveAdminForAccounts), AdminPath: adminapi.ClientPrefix + "/",
 		Polls: n.polls, Quotas: n.quotas.Limiter, Audit: &n.notes, Requests: &n.requests, NodeClock: n.clock, Proxies: n.trustedProxies,
@@ -49,7 +51,7 @@ func (n *Node) startFrontends() {
 		Clock: n.opt.TestServer.SignatureClock, ClockCheck: n.clockCheck, NodeMemory: n.opt.Memory, Gate: n.gate,
 		Producers: n.producers, Unavailable: n.contact.RejectsClients, Ready: n.isReadyForClients,
 		OtherSite: func() api.Site { return n.meta.Table().Sites().Other }, CountLimits: n.countLimits, AnyKey: n.opt.substituteKey(),
-		PublicURL: n.opt.PublicURL,
+		PublicURL: n.opt.PublicURL, Memory: memory, MaxConns: n.maxConns("http", frontend.DefaultMaxConns),
 	})
 	n.awsServer = awscall.New(awscall.Config{
 		Port: n.httpServer.Port(), Backend: backend, Limits: n.opt.Limits, Clock: n.opt.Clock, Unavailable: n.contact.RejectsClients,
@@ -73,8 +75,10 @@ func (n *Node) startFrontends() {
 	n.tcpServer = cmqtcp.New(cmqtcp.Config{
 		Producers: n.producers, Polls: n.polls, Quotas: n.quotas.Limiter, Audit: &n.notes, Requests: &n.requests,
 		Backend: backend, Keys: n.keys, AnyKey: n.opt.substituteKeyForTCP(), Limits: n.opt.Limits, Logger: n.log,
-		MaxConns: n.opt.TCPLimits.MaxConns, MaxUnauthenticated: n.opt.TCPLimits.MaxUnauthenticated, KeysStale: n.contact.MetadataStale,
+		MaxConns:           n.maxConns("tcp", cmp.Or(n.opt.TCPLimits.MaxConns, frontend.DefaultMaxConns)),
+		MaxUnauthenticated: n.opt.TCPLimits.MaxUnauthenticated, KeysStale: n.contact.MetadataStale,
 		AuthTimeout: n.opt.TCPLimits.AuthTimeout, IdleTimeout: n.opt.TCPLimits.IdleTimeout, Clock: n.clock,
+		Memory:     memory,
 		NodeMemory: n.opt.Memory,
 		MaxJoined:  (n.opt.SetRate + 9) / 10, // a joined call passes the rate limit as a whole and delays other calls in proportion to its size
 	})
@@ -89,6 +93,16 @@ func (n *Node) startFrontends() {
 		}
 		n.serve(adminserver.NewHTTPServer(n.admin.Load, n.log), l)
 	}
+}
+
+// maxConns lowers the limit on the connections of a client port to what the node's memory allows.
+func (n *Node) maxConns(port string, limit int) int {
+	allowed := frontend.MaxConns(limit, n.opt.Memory, n.certs.Client != nil)
+	if allowed < limit {
+		n.log.Info("the node's memory limits the client connections; give it more memory to accept more",
+			"port", port, "max_connections", allowed, "budget_bytes", n.opt.Memory)
+	}
+	return allowed
 }
 
 // maybeTLS adds TLS to a client listener if the node has a certificate for clients. If TLS is required, a plain client gets the

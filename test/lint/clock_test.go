@@ -36,7 +36,7 @@ var mayUseRealTime = map[string][]string{
 	"timeout of a request of a client or operator, which must not fail because the node's clock is advanced meanwhile": {
 		"frontend/guard.go", "frontend/httpcall/await.go", "frontend/httpcall/call.go", "frontend/cmqhttp/api3.go", "frontend/cmqhttp/handler.go",
 		"frontend/awscall/call.go", "frontend/cmqtcp/request.go", "frontend/plainpost/message.go", "admin/console/page_request.go",
-		"admin/server/real_time.go",
+		"admin/server/real_time.go", "frontend/memory.go", "frontend/cmqtcp/memory.go",
 		"route/agent.go", "route/load.go", "route/shared.go", "route/trace.go",
 	},
 	"a handshake that only commands make": {"api/adminapi/tls.go"},

@@ -129,16 +129,10 @@ func (c *Call) Context() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), c.server.config.Port.CallTimeout)
 }
 
-// decodedPerByte is the memory that a request needs for each of its bytes: for the decoded parameters, and for their stored form.
-const decodedPerByte = 2
-
 // Decode reads the action's parameters into a struct. It does not parse the texts in them; the action must first check its permission
 // and their sizes.
 func (c *Call) Decode(into any) error {
 	size := len(c.request.Query) + len(c.request.Body)
-	if !c.Reserve(decodedPerByte * size) {
-		return c.ErrNoMemory()
-	}
 	err := c.server.config.Port.Gate.Run(&c.Call, size, func() error {
 		if c.json {
 			return awswire.DecodeJSON(c.request.Body, into)

@@ -131,8 +131,8 @@ func (c *Call) serve() error {
 	}
 	err := c.findAction()
 	c.Action = c.action.Permission
-	if excess := c.Admit(size); excess != nil {
-		return excess
+	if refused := c.Admit(size); refused != nil {
+		return refused
 	}
 	if err != nil {
 		return err
@@ -177,7 +177,7 @@ func (c *Call) serveLink(failure error) error {
 
 func (c *Call) serveUnsigned(service *Service, run func(*Call) error) error {
 	c.service = service
-	if err := c.AdmitUnsigned(); err != nil {
+	if err := c.AdmitUnsigned(len(c.request.Query) + len(c.request.Body)); err != nil {
 		return err
 	}
 	return run(c)
@@ -189,7 +189,7 @@ func (c *Call) checkRequest() error {
 	slow, isSlow := errors.AsType[http1.SlowBodyError](r.Err)
 	switch {
 	case r.Err == http1.ErrNoMemory:
-		return c.ErrNoMemory()
+		return frontend.ErrNoRequestMemory
 	case isSlow:
 		return requestTimeout.With("The body did not arrive in time: %v.", slow)
 	case r.Err == http1.ErrTooLarge:
@@ -206,12 +206,6 @@ func (c *Call) checkRequest() error {
 		return api.ErrTryAnotherNode
 	}
 	return nil
-}
-
-// ErrNoMemory returns the error for a request for which Reserve has found no room.
-func (c *Call) ErrNoMemory() error {
-	c.RecordRefusal(c.Backend(), api.ErrThrottled)
-	return c.service.Throttled.With("The server is receiving too many large requests. Try again.")
 }
 
 // authenticate decodes the query and verifies the signature.

@@ -75,7 +75,7 @@ func (c *call) readHeaderSigned() error {
 		c.server.config.Audit.RecordAuthFailure(c.Caller.RemoteAddr, "", refusal)
 		return refusal
 	}
-	err := c.admit()
+	err := c.Admit(c.size())
 	if err != nil {
 		return err
 	}
@@ -99,12 +99,8 @@ func (c *call) readHeaderSigned() error {
 	return nil
 }
 
-// Limits of the JSON body of a request.
-const (
-	maxApi3Name = 256 // bytes of a flattened name; this also limits the nesting
-	// api3MemoryPerByte is the memory that a request needs for each of its bytes: it is copied when it is decoded and when it is translated.
-	api3MemoryPerByte = 4
-)
+// maxApi3Name limits the bytes of a flattened name in the JSON body of a request, and so also the nesting.
+const maxApi3Name = 256
 
 // countValues returns an upper bound for the number of values in a JSON text.
 func countValues(text []byte) int {

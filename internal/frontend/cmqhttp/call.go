@@ -162,18 +162,6 @@ func (c *call) startAndWait(to frontend.Target, req api.Call) (*api.Reply, error
 
 func (c *call) size() int { return len(c.query) + len(c.body) }
 
-// admit checks the quotas of the caller's account. API 2.0 reads parameters in place, but API 3.0 needs memory to decode them.
-func (c *call) admit() error {
-	size := c.size()
-	if err := c.Admit(size); err != nil {
-		return err
-	}
-	if c.api3 != nil && !c.Reserve(api3MemoryPerByte*size) {
-		return api.ErrThrottled
-	}
-	return nil
-}
-
 // delayIfOverQuota delays the refusal if err is a quota error, and otherwise returns err.
 func (c *call) delayIfOverQuota(err error) error {
 	e, is := err.(*quota.Excess)

@@ -224,20 +224,6 @@ func TestRequestSizes(t *testing.T) {
 	}
 }
 
-func TestBodyMemory(t *testing.T) {
-	r, address := serveRig(t, func(c *Config) { c.MaxBodyMemory = 1 << 20 })
-	for body, want := range map[string]string{
-		"x=" + strings.Repeat("x", 2<<20):   refusal("4420", "(10250)qps throttling"),
-		"x=" + strings.Repeat("x", 100<<10): refusal("4000", "(10280)action is not existed"),
-	} {
-		r.want(r.post(body), want)
-		c := dial(t, address)
-		c.write(fmt.Sprintf("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(body), body))
-		_, _, answer := c.answer()
-		r.want(answer, want)
-	}
-}
-
 func TestUnavailableNodeSendsOnlyProxiesOfApi3Elsewhere(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Unavailable = func() bool { return true } })
 	for forwardedFor, want := range map[string]int{"": http.StatusOK, "192.0.2.1": http.StatusServiceUnavailable} {

@@ -32,7 +32,7 @@ func (c *call) withPolicyResources(bytes int, work func() error) error {
 	memory := filterpolicy.MemoryFor(bytes)
 	return c.server.port.Gate.Run(&c.Call, memory, func() error {
 		if !c.Reserve(memory) {
-			return api.ErrThrottled
+			return frontend.ErrNoRequestMemory
 		}
 		return work()
 	})

@@ -65,11 +65,11 @@ type Config struct {
 	Polls     *frontend.Polls     // shared with other front ends; default: 100,000 open polls
 	Producers *frontend.Producers // provides the addresses of producers of prepared messages; may be nil
 
-	Gate *httpcall.Gate // see httpcall.Config
+	Gate   *httpcall.Gate   // see httpcall.Config
+	Memory *frontend.Memory // shared with other front ends; default: its own, for NodeMemory
 
 	CallTimeout   time.Duration // for Backend calls other than polls; default: 8 s, because clients give up after 10 s
 	NodeMemory    int64         // see frontend.ReplyLimits
-	MaxBodyMemory int64         // total bytes of concurrent requests larger than 64 KiB, as read and as decoded; default: 256 MiB, or 11 times Limits.RequestBytes if that is more
 	MaxConns      int           // at this limit, new connections evict unauthenticated ones; default: 20,000
 	MaxConnsPerIP int           // default: MaxConns
 
@@ -144,10 +144,10 @@ func New(config Config) *Server {
 	}
 	config.PublicURL = strings.TrimSuffix(config.PublicURL, "/")
 	config.CallTimeout = cmp.Or(config.CallTimeout, 8*time.Second)
-	// The largest request of any protocol must fit. It has twice RequestBytes, and exists four times: see awscall.Call.Decode.
-	// One account gets three quarters of the limit.
-	config.MaxBodyMemory = cmp.Or(config.MaxBodyMemory, max(256<<20, 11*int64(config.Limits.RequestBytes)))
-	config.MaxConns = cmp.Or(config.MaxConns, 20_000)
+	if config.Memory == nil {
+		config.Memory = frontend.NewMemory(config.NodeMemory)
+	}
+	config.MaxConns = cmp.Or(config.MaxConns, frontend.DefaultMaxConns)
 	config.MaxConnsPerIP = cmp.Or(config.MaxConnsPerIP, config.MaxConns)
 	verifier := auth.NewVerifier(auth.Config{
 		Keys: config.Keys, Window: config.Window, Clock: config.Clock, NodeClock: config.NodeClock, Aliases: config.Hosts, AppIDOwner: config.AppIDOwner,
@@ -157,8 +157,8 @@ func New(config Config) *Server {
 		Verifier: verifier, Quotas: config.Quotas, Polls: config.Polls, Audit: config.Audit, Requests: config.Requests,
 		Proxies: config.Proxies, Clock: nodeClock, Logger: config.Logger, Gate: config.Gate,
 		CallTimeout: config.CallTimeout, MaxPollWait: time.Duration(config.Limits.PollingWaitSeconds.Max) * time.Second,
-		Replies:       frontend.ReplyLimits{NodeMemory: config.NodeMemory, MaxMessage: config.Limits.MaxMsgSize.Max},
-		MaxBodyMemory: config.MaxBodyMemory, MaxConns: config.MaxConns, MaxConnsPerIP: config.MaxConnsPerIP,
+		Replies: frontend.ReplyLimits{NodeMemory: config.NodeMemory, MaxMessage: config.Limits.MaxMsgSize.Max},
+		Memory:  config.Memory, MaxConns: config.MaxConns, MaxConnsPerIP: config.MaxConnsPerIP,
 	})}
 }
 
@@ -187,6 +187,9 @@ func (s *Server) begin(peer httpcall.Peer, r *http1.Request, first bool, api3 *a
 	c := s.newCall(peer, r)
 	c.api3 = api3
 	c.foreignPage = s.config.AnyKey != "" && auth.FromForeignPage(r.Host, r.Headers.Get)
+	if r.Err == http1.ErrNoMemory { // the parameters are in the body
+		c.fromSDK = bytes.HasPrefix(r.Headers.Get("user-agent"), []byte(sdkPrefix))
+	}
 	c.begin(bodyRefusal(r.Err), first)
 	if s.plain != nil && !c.isRecognized(r) && (isStray || c.postsUnknownAction(r) || s.plain.Explains(r)) {
 		c.release()
@@ -212,7 +215,7 @@ func bodyRefusal(err error) error {
 	case err == nil:
 		return nil
 	case err == http1.ErrNoMemory:
-		return api.ErrThrottled
+		return frontend.ErrNoRequestMemory
 	case errors.As(err, &late):
 		return api.ErrBodyTimeout(late.Error())
 	}
@@ -259,7 +262,7 @@ func (c *call) serve(first bool) error {
 	if c.api3 == nil {
 		c.Action, known = frontend.ParseAction(name)
 	}
-	if err := c.admit(); err != nil {
+	if err := c.Admit(c.size()); err != nil {
 		return err
 	}
 	if c.api3 != nil {

@@ -45,8 +45,8 @@ func (c *call) envelope(refusal *api.Error) {
 	c.reason(refusal)
 }
 
-// sdkPrefix begins the parameter RequestClient of cmq's Go SDK. All of its releases ignore unknown members. Other
-// clients may not, so they get errors in exactly the published form.
+// sdkPrefix begins the parameter RequestClient and the User-Agent of cmq's Go SDK. All of its releases ignore unknown
+// members. Other clients may not, so they get errors in exactly the published form.
 const sdkPrefix = "SDK_GO_CMQ_"
 
 // reason writes the members that cmq adds to the published form of an error.

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/http1"
+	"github.com/opencmq/cmq/internal/frontend/httpcall"
 )
 
 // Limits of a connection. Request bodies and responses have their own deadlines.
@@ -30,6 +32,8 @@ func (s *Server) NewHTTPServer() *http1.Server {
 		MaxBody:         s.config.Limits.RequestBytes,
 		MaxBodyOf:       s.maxBodyOf,
 		Reserve:         s.port.ReserveBody,
+		MaxUnreserved:   frontend.SmallRequest,
+		MemoryWait:      httpcall.MemoryWait,
 		HeadTimeout:     headerTimeout,
 		IdleTimeout:     idleTimeout,
 		ShutdownTimeout: shutdownTimeout,

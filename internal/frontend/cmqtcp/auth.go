@@ -51,8 +51,8 @@ func (c *conn) auth() error {
 		return c.loginFailed()
 	}
 	c.caller, c.failedLogins = &frontend.Caller{Principal: principal, RemoteAddr: proxy.RemoteAddr(c.net), Plaintext: frontend.IsPlaintext(c.net), Audit: c.server.config.Audit}, 0
-	c.reader.limit, c.reader.large = c.server.maxFrame, c.server.framesOf(c.caller.Principal.Account())
-	c.memory = c.server.memory.Of(c.caller.Principal.Account())
+	c.reader.limit = c.server.maxFrame
+	c.chargeTo(principal.Account())
 	c.server.tracker.markAuthenticated(c)
 	c.respond(head{seqno: e.seqno, cmd: e.cmd})
 	c.forgetProducer()

@@ -68,7 +68,7 @@ func TestFailuresOfTheBackend(t *testing.T) {
 			}
 		}
 		r.fake.Fail(nil)
-		require.Zero(t, r.server.memory.Reserved())
+		require.Zero(t, r.server.config.Memory.Reserved()+r.server.replies.Unread())
 		require.Zero(t, r.server.config.Polls.Open())
 		c.conn.Close()
 	})

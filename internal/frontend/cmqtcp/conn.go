@@ -31,10 +31,10 @@ type conn struct {
 	countedAs netip.Addr // its address in connTracker; a PROXY header changes the remote address later
 
 	// Only the reader uses these.
-	caller        *frontend.Caller        // nil unless logged in. Requests keep the pointer, so the Caller is replaced and never modified
-	failedLogins  int                     // since the last successful login
-	account       string                  // the account whose connection quota it uses; empty if none
-	memory        *frontend.AccountMemory // of the account of the last login
+	caller        *frontend.Caller // nil unless logged in. Requests keep the pointer, so the Caller is replaced and never modified
+	failedLogins  int              // since the last successful login
+	account       string           // the account whose connection quota it uses; empty if none
+	memory        *frontend.Sender // for the copies of requests; see chargeTo
 	envelope      envelope
 	views         views
 	groups        []joinGroup // see join
@@ -181,7 +181,7 @@ func (c *conn) read() (err error) {
 func (c *conn) waitForCapacity() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for !c.closed && !c.draining.Load() && (c.calls.n >= maxCalls || c.bytes >= maxBytes || c.out.waiting() >= maxWaiting) {
+	for !c.closed && !c.draining.Load() && c.atCapacityLocked() {
 		if len(c.groups) == 0 {
 			c.changed.Wait()
 			continue
@@ -194,6 +194,13 @@ func (c *conn) waitForCapacity() error {
 		return net.ErrClosed
 	}
 	return nil
+}
+
+func (c *conn) atCapacityLocked() bool {
+	if c.calls.n >= fewCalls && c.server.config.Memory.Copies.Exceeded() {
+		return true
+	}
+	return c.calls.n >= maxCalls || c.bytes >= maxBytes || c.out.waiting() >= maxWaiting
 }
 
 // refreshDeadline extends the read deadline, unless it was set recently. Before login, the deadline set at accept is never extended.
@@ -274,8 +281,7 @@ func (c *conn) abort() {
 	c.mu.Unlock()
 }
 
-// closeGrace is how long requests may continue after their connection has closed. It is short, because their bodies no longer count
-// against MaxMemory.
+// closeGrace is how long requests may continue after their connection has closed.
 const closeGrace = time.Second
 
 // close ends all requests in progress, since no client will read their responses. Receives are cancelled at once. Other requests get
@@ -286,7 +292,12 @@ func (c *conn) close() {
 	c.closed = true
 	requests := append(c.calls.all(), c.polls.all()...)
 	for _, r := range requests {
+		var kept frontend.Reservation
+		if r.size > 0 && r.pending != nil { // the Backend has the bodies until it answers
+			kept, r.reserved = r.reserved, kept
+		}
 		c.endLocked(r)
+		r.reserved = kept
 	}
 	if c.timer != nil {
 		c.timer.Stop()

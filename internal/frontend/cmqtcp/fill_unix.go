@@ -15,7 +15,7 @@ const readsSockets = true
 func (r *frameReader) tryFill(fd uintptr) bool {
 	r.chunk = r.chunks.get()
 	for {
-		r.n, r.err = syscall.Read(int(fd), r.chunk[:])
+		r.n, r.err = syscall.Read(int(fd), r.chunk)
 		switch {
 		case r.err == syscall.EINTR:
 			continue

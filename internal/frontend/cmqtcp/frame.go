@@ -1,16 +1,16 @@
 package cmqtcp
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
-	"golang.org/x/sync/semaphore"
+	"github.com/opencmq/cmq/internal/frontend"
 )
 
 // A frame has the same format in both directions. The length includes the header.
@@ -46,27 +46,44 @@ func frameLength(head []byte, limit int) (int, error) {
 // chunkSize is the size of one read. It holds about sixty messages of 1 KiB.
 const chunkSize = 64 << 10
 
+// A reader keeps its chunk while it waits for memory or for its connection's requests. So beyond maxChunks, readers
+// get small chunks, which fit a login.
+const (
+	maxChunks      = 128
+	smallChunkSize = maxLoginFrame
+)
+
 // chunks is a pool of read buffers, shared by all connections.
 type chunks struct {
-	pool sync.Pool
-	held atomic.Int64 // number of chunks that readers hold
+	pool, small sync.Pool
+	held        atomic.Int64 // number of chunks of chunkSize that readers hold
 }
 
-func (p *chunks) get() *[chunkSize]byte {
+func (p *chunks) get() []byte {
+	if p.held.Load() >= maxChunks {
+		if c, ok := p.small.Get().(*[smallChunkSize]byte); ok {
+			return c[:]
+		}
+		return make([]byte, smallChunkSize)
+	}
 	p.held.Add(1)
 	if c, ok := p.pool.Get().(*[chunkSize]byte); ok {
-		return c
+		return c[:]
 	}
-	return new([chunkSize]byte)
+	return make([]byte, chunkSize)
 }
 
-func (p *chunks) put(c *[chunkSize]byte) {
+func (p *chunks) put(c []byte) {
+	if len(c) == smallChunkSize {
+		p.small.Put((*[smallChunkSize]byte)(c))
+		return
+	}
 	p.held.Add(-1)
-	p.pool.Put(c)
+	p.pool.Put((*[chunkSize]byte)(c))
 }
 
 // frameReader splits the bytes of a connection into frames. It holds no buffer while it waits for the start of a frame. While it
-// waits for the rest of a frame, its buffer grows with the bytes that have arrived.
+// waits for the rest of a frame, its buffer grows; see growPartial.
 //
 //	chunk: | frame | frame | fra    complete frames are returned in place
 //	                         └────► partial: an incomplete frame is copied here and read to its end
@@ -77,13 +94,13 @@ type frameReader struct {
 	limit           int // maximum frame length
 	refreshDeadline func() error
 
-	chunk   *[chunkSize]byte // nil if no bytes are buffered
-	lo, hi  int              // the unread range of chunk
+	chunk   []byte // nil if no bytes are buffered
+	lo, hi  int    // the unread range of chunk
 	partial []byte
 
-	// large limits the bytes of the frames above chunkSize that the connections of one account read at the same time. It is nil before login.
-	large   *semaphore.Weighted
-	release func() // frees the current frame's part of large; nil: it has none
+	buffers  *frontend.Sender     // for frames above frontend.SmallRequest; nil before login
+	reserved frontend.Reservation // of the current frame
+	first    [1]byte              // receives a read while a TLS connection has no chunk
 
 	try func(fd uintptr) bool // tryFill, as the callback of raw.Read
 	n   int                   // n and err are the result of tryFill
@@ -136,7 +153,7 @@ func (r *frameReader) next() (body []byte, owned bool, err error) {
 			}
 		}
 		if len(rest) > 0 {
-			r.partial = append(make([]byte, 0, min(length, max(minPartialSize, 2*len(rest)))), rest...)
+			r.growPartial(rest, length)
 		}
 		r.releaseChunk()
 		if err = r.refreshDeadline(); err == nil && len(r.partial) == 0 {
@@ -176,8 +193,7 @@ func (r *frameReader) releaseChunk() {
 // minPartialSize is the smallest buffer for an incomplete frame, unless the frame is smaller.
 const minPartialSize = 512
 
-// finishPartial reads the rest of the incomplete frame. The buffer grows only as bytes arrive, because a client could announce
-// megabytes and then send nothing.
+// finishPartial reads the rest of the incomplete frame.
 func (r *frameReader) finishPartial() ([]byte, error) {
 	for {
 		length := headerSize
@@ -193,12 +209,10 @@ func (r *frameReader) finishPartial() ([]byte, error) {
 			}
 		}
 		if len(r.partial) == cap(r.partial) {
-			if len(r.partial) >= chunkSize && r.release == nil && r.large != nil {
-				r.reserveFrame(int64(length))
+			r.growPartial(r.partial, length)
+			if err := r.refreshIfReserved(); err != nil {
+				return nil, err
 			}
-			larger := make([]byte, len(r.partial), min(max(length, headerSize), max(minPartialSize, 2*cap(r.partial))))
-			copy(larger, r.partial)
-			r.partial = larger
 		}
 		n, err := r.conn.Read(r.partial[len(r.partial):min(cap(r.partial), length)])
 		r.partial = r.partial[:len(r.partial)+n]
@@ -209,27 +223,37 @@ func (r *frameReader) finishPartial() ([]byte, error) {
 	}
 }
 
-// reserveFrame waits until the account's other connections leave room for a frame. They do so at the latest when their read deadlines pass.
-func (r *frameReader) reserveFrame(length int64) {
-	large := r.large
-	_ = large.Acquire(context.Background(), length) // fails only when the context ends
-	r.release = func() { large.Release(length) }
+// growPartial copies the start of a frame into a larger buffer. The buffer grows only as bytes arrive, because a client
+// could announce megabytes and then send nothing. Beyond frontend.SmallRequest, it waits for the memory of the whole
+// frame. Other frames free theirs when they have been read, or when their deadlines pass.
+func (r *frameReader) growPartial(start []byte, length int) {
+	size := min(length, max(minPartialSize, 2*len(start)))
+	if size > frontend.SmallRequest && r.buffers != nil {
+		size = length
+		r.reserved = r.buffers.Await(int64(length))
+	}
+	r.partial = append(make([]byte, 0, size), start...)
+}
+
+// refreshIfReserved extends the deadline of a frame that may have waited for its memory.
+func (r *frameReader) refreshIfReserved() error {
+	if !r.reserved.Held() {
+		return nil
+	}
+	return r.refreshDeadline()
 }
 
 // releaseFrame must be called when the frame that next has returned is no longer needed.
-func (r *frameReader) releaseFrame() {
-	if r.release != nil {
-		r.release()
-		r.release = nil
-	}
-}
+func (r *frameReader) releaseFrame() { r.reserved.Free() }
 
 // fill waits until something can be read and reads it into a chunk.
 func (r *frameReader) fill() error {
 	var err error
-	if r.raw == nil {
+	if r.raw == nil && !frontend.IsPlaintext(r.conn) {
+		err = r.fillFromTLS()
+	} else if r.raw == nil {
 		r.chunk = r.chunks.get()
-		r.n, err = r.conn.Read(r.chunk[:])
+		r.n, err = r.conn.Read(r.chunk)
 		r.useSocket(directSocket(r.conn)) // the first bytes have shown whether there is a PROXY header or TLS
 	} else if err = r.raw.Read(r.try); err == nil {
 		err = r.err
@@ -240,4 +264,17 @@ func (r *frameReader) fill() error {
 	}
 	r.hi, r.now = r.n, time.Now()
 	return nil
+}
+
+// fillFromTLS takes a chunk only when a frame has begun, so that idle connections hold none. The second read does not
+// block unless the client stalls within a frame.
+func (r *frameReader) fillFromTLS() error {
+	if _, err := io.ReadFull(r.conn, r.first[:]); err != nil {
+		return err
+	}
+	r.chunk = r.chunks.get()
+	r.chunk[0] = r.first[0]
+	n, err := r.conn.Read(r.chunk[1:])
+	r.n = 1 + n
+	return err
 }

@@ -279,6 +279,9 @@ func (j *joinedCall) retrySeparately(members []*request) {
 	for _, r := range members {
 		j.c.mu.Lock()
 		ended := r.ended
+		if ended {
+			r.reserved.Free()
+		}
 		j.c.mu.Unlock()
 		if !ended {
 			r.startSingle()

@@ -131,28 +131,8 @@ func TestReceiveThatGetsNoMemoryIsThrottled(t *testing.T) {
 			require.Equal(t, throttled, text(answer))
 		}
 		<-time.After(writeTimeout)
-		require.Zero(t, r.server.memory.Reserved())
+		require.Zero(t, r.server.config.Memory.Reserved()+r.server.replies.Unread())
 		require.Len(t, bodiesOf(c.call(batchReceiveFrom(4, "jq", 4, 0))), 4)
-	})
-}
-
-func TestMemoryLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		hung := &stalledBackend{}
-		r := newRig(t, func(c *Config) { c.Backend, c.MaxMemory = frontend.NewBackend(hung), 4<<20 }) // one account may use three quarters
-		c := r.login()
-		mb := strings.Repeat("x", 1<<20)
-		for i := range 2 {
-			c.send(sendTo(int64(i), "jq", mb))
-		}
-		c.send(publishTo(2, "jt", mb))
-		require.Equal(t, result(api.ErrThrottled), text(c.call(sendTo(9, "jq", mb))))
-		require.Equal(t, result(api.ErrThrottled), text(c.call(publishTo(9, "jt", mb))))
-		for range 3 {
-			require.Equal(t, result(api.ErrSendFailed), text(c.next()))
-		}
-		require.Zero(t, r.server.memory.Reserved())
-		c.conn.Close()
 	})
 }
 
@@ -240,19 +220,4 @@ func TestWaitingConnectionsHoldNoBuffers(t *testing.T) {
 	require.Eventually(t, func() bool { return r.server.chunks.held.Load() == 0 }, 20*time.Second, time.Millisecond)
 	l.Close()
 	require.ErrorIs(t, <-served, ErrClosed)
-}
-
-func TestIncompleteFramesOfAnAccountAreLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(*Config) {})
-		start := make([]byte, 2*chunkSize)
-		binary.LittleEndian.PutUint32(start[2:], uint32(r.server.maxFrame))
-		for range 4 {
-			_, err := r.login().conn.Write(start)
-			require.NoError(t, err)
-		}
-		synctest.Wait()
-		require.False(t, r.server.framesOf("me").TryAcquire(1))
-		require.Zero(t, r.login().call(sendTo(1, "jq", "small")).GetResult())
-	})
 }

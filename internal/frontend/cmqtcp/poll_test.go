@@ -193,7 +193,7 @@ func TestBackendThatDoesNotAnswer(t *testing.T) {
 			require.InDelta(t, row.took.Seconds(), time.Since(began).Seconds(), 0.1)
 		}
 		require.Equal(t, 5, hung.cancelled)
-		require.Zero(t, r.server.memory.Reserved())
+		require.Zero(t, r.server.config.Memory.Reserved()+r.server.replies.Unread())
 		hung.receives[0](&api.Reply{Messages: []api.Message{{Handle: 77}}}, nil)
 		require.Equal(t, []api.Handle{77}, hung.released)
 		c.conn.Close()

@@ -81,7 +81,7 @@ func TestPublishFails(t *testing.T) {
 		begin := time.Now()
 		require.Equal(t, result(api.ErrSendFailed), text(c.call(publishTo(1, "jt", "x"))))
 		require.Equal(t, r.server.config.CallTimeout, time.Since(begin))
-		require.Zero(t, r.server.memory.Reserved())
+		require.Zero(t, r.server.config.Memory.Reserved()+r.server.replies.Unread())
 		c.conn.Close()
 	})
 }

@@ -21,9 +21,9 @@ type request struct {
 	action       frontend.Action
 	target       frontend.Target // the queue or topic
 	deadline     time.Time
-	refusalDelay time.Duration           // how long its refusal is delayed, because it exceeds a quota
-	size         int                     // bytes of its bodies and attributes
-	memory       *frontend.AccountMemory // where size is reserved; nil: it has no messages
+	refusalDelay time.Duration        // how long its refusal is delayed, because of a quota or the memory
+	size         int                  // bytes of its bodies and attributes
+	reserved     frontend.Reservation // guarded by c.mu once it has begun
 	poll         *poll
 
 	body       [1][]byte              // inline storage for the body of a single send
@@ -85,7 +85,11 @@ func (c *conn) begin(r *request) bool {
 	if c.closed {
 		return false
 	}
-	c.listOf(r).add(r)
+	list := c.listOf(r)
+	list.add(r)
+	if list == &c.calls && !r.reserved.Held() {
+		r.reserved = c.memory.Count(requestOverhead)
+	}
 	c.bytes += r.size
 	if c.nextDeadline.IsZero() || r.deadline.Before(c.nextDeadline) {
 		c.setTimer(r.deadline)
@@ -122,15 +126,13 @@ func (r *request) end() bool {
 }
 
 func (c *conn) endLocked(r *request) bool {
+	r.reserved.Free() // also if the request has ended; see close
 	if r.ended {
 		return false
 	}
 	r.ended = true
 	c.listOf(r).remove(r)
 	c.bytes -= r.size
-	if r.memory != nil {
-		r.memory.Reserve(-int64(r.size))
-	}
 	if r.poll != nil && r.poll.counted {
 		c.server.config.Polls.Leave()
 	}

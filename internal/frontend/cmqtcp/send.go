@@ -63,18 +63,18 @@ func copyAll(parts [][]byte) {
 	}
 }
 
-// beginSend is like begin for a request with messages. It refuses the request if they would exceed MaxMemory.
+// beginSend is like begin for a request with messages. It refuses the request if they find no memory.
 func (c *conn) beginSend(r *request) bool {
 	for _, attributes := range r.attributes {
 		r.size += attributes.Len()
 	}
-	r.memory = c.memory
-	if !r.memory.Reserve(int64(r.size)) {
-		r.respond(api.ErrThrottled)
+	if !c.reserveCopies(r) {
+		r.refusalDelay = frontend.ErrNoRequestMemory.RetryAfter
+		r.respond(frontend.ErrNoRequestMemory)
 		return false
 	}
 	if !c.begin(r) {
-		r.memory.Reserve(-int64(r.size))
+		r.reserved.Free()
 		return false
 	}
 	return true

@@ -14,8 +14,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -40,6 +38,8 @@ type Config struct {
 	Polls  *frontend.Polls // shared with other front ends; default: 100,000 open polls
 	Quotas *quota.Limiter  // shared with other front ends; default: no quotas
 
+	Memory *frontend.Memory // shared with other front ends; default: its own, for NodeMemory
+
 	CallTimeout        time.Duration // for Backend calls other than polls; default: 8 s
 	AuthTimeout        time.Duration // time to log in; default: 10 s
 	IdleTimeout        time.Duration // time that a client may be silent, or take to send one frame; default: 60 s
@@ -47,7 +47,6 @@ type Config struct {
 	MaxConnsPerIP      int           // default: MaxConns
 	MaxUnauthenticated int           // connections that have not logged in; default: 1,000
 	NodeMemory         int64         // see frontend.ReplyLimits
-	MaxMemory          int64         // total bytes of messages in progress, beyond which sends fail with 10250; default: 256 MiB
 	MaxJoined          int           // messages of a joined call or wide request; default and maximum: 256
 
 	Audit    *frontend.AuditBuffer   // nil disables auditing
@@ -63,9 +62,7 @@ type Server struct {
 	batches  sync.Pool // *batch
 
 	tracker *connTracker
-	memory  *frontend.Memory
 	replies *frontend.ReplyMemory
-	frames  sync.Map       // account number → *semaphore.Weighted; see frameReader.large
 	running sync.WaitGroup // connections
 
 	badFrames   atomic.Uint64
@@ -91,24 +88,19 @@ func New(config Config) *Server {
 	config.CallTimeout = cmp.Or(config.CallTimeout, 8*time.Second)
 	config.AuthTimeout = cmp.Or(config.AuthTimeout, 10*time.Second)
 	config.IdleTimeout = cmp.Or(config.IdleTimeout, 60*time.Second)
-	config.MaxConns = cmp.Or(config.MaxConns, 20_000)
+	config.MaxConns = cmp.Or(config.MaxConns, frontend.DefaultMaxConns)
 	config.MaxConnsPerIP = cmp.Or(config.MaxConnsPerIP, config.MaxConns)
 	config.MaxUnauthenticated = cmp.Or(config.MaxUnauthenticated, 1000)
-	config.MaxMemory = cmp.Or(config.MaxMemory, 256<<20)
+	if config.Memory == nil {
+		config.Memory = frontend.NewMemory(config.NodeMemory)
+	}
 	replies := frontend.ReplyLimits{NodeMemory: config.NodeMemory, MaxMessage: config.Limits.MaxMsgSize.Max}
-	memory := frontend.NewMemory(config.MaxMemory)
 	config.MaxJoined = cmp.Or(config.MaxJoined, maxJoined)
 	return &Server{
 		config: config, verifier: auth.NewVerifier(auth.Config{Keys: config.Keys, NodeClock: config.Clock, AnyKey: config.AnyKey}), tracker: newConnTracker(),
 		maxFrame: 16*int(config.Limits.MaxMsgSize.Max) + 64<<10,
-		memory:   memory, replies: frontend.NewReplyMemory(memory, replies, config.Clock),
+		replies:  frontend.NewReplyMemory(replies, config.Clock),
 	}
-}
-
-// framesOf returns frameReader.large for an account. Four frames of the maximum size fit, or 64 with the largest message.
-func (s *Server) framesOf(account string) *semaphore.Weighted {
-	frames, _ := s.frames.LoadOrStore(account, semaphore.NewWeighted(4*int64(s.maxFrame)))
-	return frames.(*semaphore.Weighted)
 }
 
 // ErrClosed is returned by Serve when its listener has been closed.

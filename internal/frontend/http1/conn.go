@@ -65,6 +65,10 @@ func (c *Conn) releaseState() {
 // Net returns the underlying connection.
 func (c *Conn) Net() net.Conn { return c.net }
 
+// Pipelined reports whether the request that begins has earlier requests that are not finished. Only the goroutine of
+// the connection can finish them, so the request must not wait for what they hold.
+func (c *Conn) Pipelined() bool { return c.current < len(c.pipeline) }
+
 // unwrap returns the connection below all layers, such as TLS and the PROXY protocol.
 func unwrap(conn net.Conn) net.Conn {
 	for {

@@ -2,6 +2,7 @@ package http1
 
 import (
 	"io"
+	"math/bits"
 	"os"
 	"sync"
 	"time"
@@ -13,28 +14,23 @@ type input struct {
 	pos, end  int // the unconsumed range of buf
 	scanned   int // number of unconsumed bytes already searched for the end of a head
 	small     *smallBuffer
-	large     *largeBuffer
-	reserved  *[]byte // buf, if it is larger than largeBuffer
-	moved     bool    // the bytes were moved, so slices into buf are stale
-	free      func()  // frees the reservation of buf; nil if buf is small or large
-	probeByte [1]byte // receives a read while the connection has no buffer
+	larger    *[]byte     // buf, if it is not small
+	moved     bool        // the bytes were moved, so slices into buf are stale
+	reserved  Reservation // of buf; nil unless buf is larger than Config.MaxUnreserved
+	probeByte [1]byte     // receives a read while the connection has no buffer
 
 	request    Request // the latest request
 	host, path string  // cached, because they rarely change between requests
 }
 
-// Buffers. Nearly all requests fit the small one, which a connection keeps between them.
-type (
-	smallBuffer [4 << 10]byte
-	largeBuffer [64 << 10]byte
-)
+// smallBuffer fits nearly all requests. A connection keeps it between them.
+type smallBuffer [4 << 10]byte
 
 var (
 	smallBuffers = sync.Pool{New: func() any { return new(smallBuffer) }}
-	largeBuffers = sync.Pool{New: func() any { return new(largeBuffer) }}
-	// doubledBuffers has buffers of 128 KiB to 2 MiB, which is enough for most requests with a message of the maximum size. Without
-	// them, such a request would allocate twice its size on its way through the sizes.
-	doubledBuffers [5]sync.Pool // *[]byte
+	// doubledBuffers has buffers of 8 KiB to 2 MiB, which is enough for most requests with a message of the maximum
+	// size.
+	doubledBuffers [9]sync.Pool // *[]byte
 )
 
 // Time limits for reading a body. A body gets bodyBaseTimeout, plus one second for every minBodyRate bytes received, up to
@@ -68,6 +64,8 @@ func (c *Conn) nextRequest(wait bool) (*Request, error) {
 	case nil:
 	case incompleteError, refusal:
 		return nil, err
+	case discardedError:
+		r.Err = ErrNoMemory
 	default:
 		r.Err = err
 		size, next = 0, c.end-c.pos
@@ -189,12 +187,20 @@ func (c *Conn) readBody(h *head, n int, wait bool) (size, next int, err error) {
 	case !wait:
 		return 0, 0, errIncomplete
 	}
+	arrived := time.Now()
+	var noRoom error
+	if h.size != chunked {
+		noRoom = c.makeRoom(n+int(h.size), true)
+	}
 	if h.expects && c.end-c.pos == n {
 		c.out = append(c.out, "HTTP/1.1 100 Continue\r\n\r\n"...)
 		c.Flush()
 	}
 	if h.size == chunked {
 		return c.readChunkedBody(n, limit)
+	}
+	if noRoom != nil {
+		return 0, n, c.discardBody(n, int(h.size), arrived)
 	}
 	size, begun := int(h.size), time.Now()
 	for c.end-c.pos < n+size {
@@ -240,12 +246,23 @@ func (c *Conn) readChunkedBody(n, limit int) (size, next int, err error) {
 
 // fillBody is like fill, for the body of a request whose head has n bytes. It reports read errors as the client's fault.
 func (c *Conn) fillBody(want, n int, begun time.Time) error {
-	now, received := time.Now(), c.end-c.pos-n
-	deadline := begun.Add(min(bodyBaseTimeout+time.Duration(received)*time.Second/minBodyRate, maxBodyTimeout, now.Add(bodyIdleTimeout).Sub(begun)))
+	received := c.end - c.pos - n
+	return bodyError(c.fill(want, c.bodyDeadline(received, begun), 0), received, begun)
+}
+
+// bodyDeadline returns the deadline for the next read of a body.
+func (c *Conn) bodyDeadline(received int, begun time.Time) time.Time {
+	earned := bodyBaseTimeout + time.Duration(received)*time.Second/minBodyRate
+	deadline := begun.Add(min(earned, maxBodyTimeout, time.Since(begun)+bodyIdleTimeout))
 	if c.server.closing.Load() && c.server.shutdownDeadline.Before(deadline) {
-		deadline = c.server.shutdownDeadline
+		return c.server.shutdownDeadline
 	}
-	switch err := c.fill(want, deadline, 0); {
+	return deadline
+}
+
+// bodyError converts the error of a read to the error of its request.
+func bodyError(err error, received int, begun time.Time) error {
+	switch {
 	case err == nil || err == ErrNoMemory:
 		return err
 	case timedOut(err):
@@ -254,10 +271,40 @@ func (c *Conn) fillBody(want, n int, begun time.Time) error {
 	return ErrBody
 }
 
+// discardedError means that a body found no memory and was discarded. The connection can continue.
+type discardedError struct{}
+
+func (discardedError) Error() string { return "the body was discarded" }
+
+// discardBody discards the incomplete body that follows a head of n bytes. A proxy would take a connection that closes
+// in the middle of a request for a failed server. Clients that retry at once must not keep the processors busy, so
+// discardBody keeps to lingerRate, and returns no earlier than Config.MemoryWait after the head has arrived.
+func (c *Conn) discardBody(n, size int, arrived time.Time) error {
+	received, begun := c.end-c.pos-n, time.Now()
+	c.end = c.pos + n
+	scratch := getBuffer(2 * len(smallBuffer{}))
+	for received < size {
+		got, err := c.read((*scratch)[:min(len(*scratch), size-received)], c.bodyDeadline(received, begun), 0)
+		if got == 0 && err != errWoken {
+			return bodyError(err, received, begun)
+		}
+		if (received+got)/lingerChunk > received/lingerChunk {
+			time.Sleep(c.server.lingerPause())
+		}
+		received += got
+	}
+	putBuffer(scratch)
+	select {
+	case <-time.After(c.server.config.MemoryWait - time.Since(arrived)):
+	case <-c.server.closed:
+	}
+	return discardedError{}
+}
+
 // fill reads more of the request that begins at pos. want is the known minimum size of the request, and exceeds the number of
 // buffered bytes.
 func (c *Conn) fill(want int, deadline time.Time, slack time.Duration) error {
-	if err := c.makeRoom(want); err != nil {
+	if err := c.makeRoom(want, false); err != nil {
 		return err
 	}
 	n, err := c.read(c.buf[c.end:], deadline, slack)
@@ -268,9 +315,8 @@ func (c *Conn) fill(want int, deadline time.Time, slack time.Duration) error {
 	return err
 }
 
-// makeRoom makes space after the buffered bytes. Beyond the size of largeBuffer, a buffer is never more than twice as large as the data
-// that has arrived.
-func (c *Conn) makeRoom(want int) error {
+// makeRoom makes space for want bytes from pos on. exact tells whether that is the size of the whole request.
+func (c *Conn) makeRoom(want int, exact bool) error {
 	have := c.end - c.pos
 	if have == 0 && c.small == nil {
 		c.releaseBuffer()
@@ -284,65 +330,86 @@ func (c *Conn) makeRoom(want int) error {
 		return nil
 	}
 	c.moved = true
-	if want <= len(c.buf) || have < len(c.buf) && len(c.buf) >= len(largeBuffer{}) {
+	if want <= len(c.buf) {
 		copy(c.buf, c.buf[c.pos:c.end])
 		c.pos, c.end = 0, have
 		return nil
 	}
-	return c.grow(want, have)
+	return c.grow(want, exact)
 }
 
-// grow switches to a larger buffer. A buffer larger than largeBuffer must be reserved with Config.Reserve.
-func (c *Conn) grow(want, have int) error {
-	if len(c.buf) < len(largeBuffer{}) {
-		large := largeBuffers.Get().(*largeBuffer)
-		copy(large[:], c.buf[c.pos:c.end])
-		c.releaseBuffer()
-		c.large, c.buf, c.end = large, large[:], have
-		return nil
+// minGuessedSize is the first reserved buffer of a request whose size is unknown. Only the first may wait for memory,
+// so most requests should fit.
+const minGuessedSize = 128 << 10
+
+// grow switches to a buffer for want bytes. A request whose size is known grows only once.
+func (c *Conn) grow(want int, exact bool) error {
+	config := &c.server.config
+	size := 1 << bits.Len(uint(want-1))
+	switch {
+	case poolOfSize(size) == nil && exact:
+		size = want
+	case poolOfSize(size) == nil:
+		size = want + want/4
+	case size > config.MaxUnreserved && !exact:
+		size = max(size, minGuessedSize)
 	}
-	size := 2 * len(c.buf)
-	pool := poolOfSize(size)
-	if pool == nil {
-		size = min(max(want, len(c.buf)+len(c.buf)/4), size)
+	reserved := c.reserved
+	if reserved == nil && size > config.MaxUnreserved {
+		reserved = config.Reserve(c.net, int64(size))
+		if reserved == nil {
+			return ErrNoMemory
+		}
+	} else if reserved != nil {
+		grown := reserved.Grow(int64(size - len(c.buf)))
+		if !grown {
+			return ErrNoMemory
+		}
 	}
-	free := c.server.config.Reserve(c.net, int64(size))
-	if free == nil {
-		return ErrNoMemory
-	}
-	var buf *[]byte
-	if pool != nil {
-		buf, _ = pool.Get().(*[]byte)
-	}
-	if buf == nil {
-		buf = new(make([]byte, size))
-	}
-	copy(*buf, c.buf[c.pos:c.end])
+	buf := getBuffer(size)
+	have := copy(*buf, c.buf[c.pos:c.end])
+	c.reserved = nil // the new buffer takes it over
 	c.releaseBuffer()
-	c.reserved, c.buf, c.end, c.free = buf, *buf, have, free
+	c.larger, c.buf, c.end, c.reserved = buf, *buf, have, reserved
 	return nil
 }
 
 // poolOfSize returns the pool of doubledBuffers that has buffers of this size, or nil.
 func poolOfSize(size int) *sync.Pool {
 	for i := range doubledBuffers {
-		if size == len(largeBuffer{})<<(i+1) {
+		if size == len(smallBuffer{})<<(i+1) {
 			return &doubledBuffers[i]
 		}
 	}
 	return nil
 }
 
-// switchBuffer moves the unconsumed bytes from a full buffer to a new large buffer. The calls in the pipeline may still use the old
-// buffer, so it is left to the garbage collector. switchBuffer returns false if the new buffer would be full too, or if the old
-// buffer is reserved memory.
+func getBuffer(size int) *[]byte {
+	if pool := poolOfSize(size); pool != nil {
+		if buf, found := pool.Get().(*[]byte); found {
+			return buf
+		}
+	}
+	return new(make([]byte, size))
+}
+
+func putBuffer(buf *[]byte) {
+	if pool := poolOfSize(len(*buf)); pool != nil {
+		pool.Put(buf)
+	}
+}
+
+// switchBuffer moves the unconsumed bytes from a full buffer to the largest buffer that needs no reservation. The calls
+// in the pipeline may still use the old buffer, so it is left to the garbage collector. switchBuffer returns false if
+// the new buffer would be full too, or if the old buffer is reserved memory.
 func (c *Conn) switchBuffer() bool {
-	if c.end-c.pos >= len(largeBuffer{}) || c.free != nil {
+	size := c.server.config.MaxUnreserved
+	if c.end-c.pos >= size || c.reserved != nil {
 		return false
 	}
-	large := largeBuffers.Get().(*largeBuffer)
-	c.end = copy(large[:], c.buf[c.pos:c.end])
-	c.small, c.large, c.buf, c.pos = nil, large, large[:], 0
+	buf := getBuffer(size)
+	c.end = copy(*buf, c.buf[c.pos:c.end])
+	c.small, c.larger, c.buf, c.pos = nil, buf, *buf, 0
 	return true
 }
 
@@ -351,16 +418,13 @@ func (c *Conn) releaseBuffer() {
 	if c.small != nil {
 		smallBuffers.Put(c.small)
 	}
-	if c.large != nil {
-		largeBuffers.Put(c.large)
+	if c.larger != nil {
+		putBuffer(c.larger)
 	}
-	if c.free != nil {
-		c.free()
-		if pool := poolOfSize(len(c.buf)); pool != nil {
-			pool.Put(c.reserved)
-		}
+	if c.reserved != nil {
+		c.reserved.Free()
 	}
-	c.small, c.large, c.reserved, c.free = nil, nil, nil, nil
+	c.small, c.larger, c.reserved = nil, nil, nil
 	c.buf, c.pos, c.end, c.scanned = nil, 0, 0, 0
 }
 

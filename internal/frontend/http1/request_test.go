@@ -37,7 +37,9 @@ const testMaxHead, testMaxBody = 8 << 10, 100 << 10
 
 func testConfig() Config {
 	return Config{
-		MaxHead: testMaxHead, MaxBody: testMaxBody, Reserve: func(net.Conn, int64) func() { return func() {} }, HeadTimeout: time.Second, IdleTimeout: time.Minute, ShutdownTimeout: time.Second,
+		MaxHead: testMaxHead, MaxBody: testMaxBody,
+		Reserve: func(net.Conn, int64) Reservation { return &counted{total: new(int64)} }, MaxUnreserved: 16 << 10,
+		HeadTimeout: time.Second, IdleTimeout: time.Minute, ShutdownTimeout: time.Second,
 		Enter: func(net.Conn) net.Conn { return nil }, Leave: func(net.Conn) {}, Logger: slog.New(slog.DiscardHandler),
 	}
 }

@@ -26,7 +26,7 @@ type Request struct {
 	Headers Headers
 	Body    []byte
 	Encoded bool  // the body has a Content-Encoding
-	Err     error // why the body is missing: ErrTooLarge, ErrNoMemory, ErrBody or SlowBodyError. The connection is closed after the response
+	Err     error // why the body is missing: ErrTooLarge, ErrNoMemory, ErrBody or SlowBodyError
 
 	ForwardedFor []byte // all X-Forwarded-For headers, joined by commas
 }
@@ -34,7 +34,7 @@ type Request struct {
 // Errors from reading a body.
 var (
 	ErrTooLarge = errors.New("the request body is too large")
-	ErrNoMemory = errors.New("too many large requests at once")
+	ErrNoMemory = errors.New("there is no memory for the request")
 	ErrBody     = errors.New("the body ended early")
 )
 
@@ -70,6 +70,13 @@ type Call interface {
 	Finish()
 }
 
+// Reservation is the memory of a buffer.
+type Reservation interface {
+	// Grow adds to the reservation without waiting, and reports whether there was room.
+	Grow(bytes int64) bool
+	Free()
+}
+
 // Config configures a Server.
 type Config struct {
 	Handler  Handler
@@ -82,8 +89,11 @@ type Config struct {
 	// MaxBodyOf may allow a request more than MaxBody bytes. Its argument has only the query and the headers. It may be nil.
 	MaxBodyOf func(*Request) int
 
-	// Reserve reserves memory for a request that is larger than 64 KiB. It returns nil if there is no room.
-	Reserve func(conn net.Conn, bytes int64) (free func())
+	// Reserve reserves the buffer of a request that is larger than MaxUnreserved. It returns nil if it finds no room
+	// within MemoryWait.
+	Reserve       func(conn net.Conn, bytes int64) Reservation
+	MaxUnreserved int
+	MemoryWait    time.Duration
 
 	HeadTimeout     time.Duration // from the first byte of a request to the end of its head, and from accepting to its beginning
 	IdleTimeout     time.Duration // between requests

@@ -19,7 +19,7 @@ type Call struct {
 	Err    error // the outcome so far
 
 	port     *Port
-	reserved int64 // see Reserve
+	reserved frontend.Reservation // of the copies of the request
 	read     frontend.Read
 	target   frontend.Target // the result of Authorize
 
@@ -68,37 +68,6 @@ func (c *Call) End() {
 // Cleared returns the value with which an ended call is reused. A call must not be reused if other goroutines may still
 // refer to it, as after a panic.
 func (c *Call) Cleared() Call { return Call{done: c.done} }
-
-// unreservedBytes is the memory that a call may use without reserving it, so that small requests are served while large ones fill the limit.
-const unreservedBytes = 256 << 10
-
-// Reserve charges memory that the call is about to allocate to the port's limit, until the call ends. It reports false if there is no room.
-func (c *Call) Reserve(bytes int) bool {
-	if bytes <= unreservedBytes {
-		return true
-	}
-	if !c.memory().Reserve(int64(bytes)) {
-		return false
-	}
-	c.reserved += int64(bytes)
-	return true
-}
-
-// memory returns the part of the caller's account. Requests without a signature share one part.
-func (c *Call) memory() *frontend.AccountMemory {
-	if c.Caller.Principal == nil {
-		return c.port.Of("")
-	}
-	return c.port.Of(c.Caller.Principal.Account())
-}
-
-// Unreserve frees the reserved memory early.
-func (c *Call) Unreserve() {
-	if c.reserved > 0 {
-		c.memory().Reserve(-c.reserved)
-		c.reserved = 0
-	}
-}
 
 // CanPipeline reports whether the action may start while earlier requests on its connection are still in progress. The queue
 // processes it after them.

@@ -3,7 +3,6 @@ package httpcall
 import (
 	"bytes"
 	"errors"
-	"io"
 	"net"
 	"net/http"
 	"os"
@@ -12,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/http1"
 	"github.com/opencmq/cmq/internal/iam/quota"
 )
@@ -131,31 +131,46 @@ func (p *Port) ReadRequest(w http.ResponseWriter, r *http.Request, maxBodyOf fun
 	if r.ContentLength == 0 || r.Body == nil {
 		return peer, request, free
 	}
-	limit := int64(maxBodyOf(request))
-	if r.ContentLength > 0 {
-		limit = min(limit, r.ContentLength)
-	}
-	reserved := p.ReserveBody(peer.Conn(), 2*limit)
-	if reserved == nil {
-		request.Err = http1.ErrNoMemory
-		return peer, request, free
-	}
-	begun := time.Now()
-	var err error
-	request.Body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
-	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
-	switch {
-	case os.IsTimeout(err):
-		request.Err = http1.SlowBodyError{Bytes: len(request.Body), Elapsed: time.Since(begun)}
-	case tooLarge || r.ContentLength > limit:
-		request.Err = http1.ErrTooLarge
-	case err != nil:
-		request.Err = http1.ErrBody
-	}
+	free, request.Err = p.readBody(w, r, request, int64(maxBodyOf(request)))
 	if request.Err != nil {
 		w.Header().Set("Connection", "close")
 	}
-	return peer, request, reserved
+	return peer, request, free
+}
+
+// readBody sets request.Body. A small body of a known size needs no reservation.
+func (p *Port) readBody(
+	w http.ResponseWriter, r *http.Request, request *http1.Request, limit int64,
+) (free func(), err error) {
+	free = func() {}
+	if r.ContentLength > limit {
+		return free, http1.ErrTooLarge
+	}
+	size := r.ContentLength
+	if size < 0 {
+		size = 2 * limit // the buffer grows by copying
+	}
+	if size > frontend.SmallRequest {
+		reserved := p.ReserveBody(http1.ConnOf(r), size)
+		if reserved == nil {
+			return free, http1.ErrNoMemory
+		}
+		free = reserved.Free
+	}
+	begun := time.Now()
+	body := bytes.NewBuffer(make([]byte, 0, max(r.ContentLength, 0)+bytes.MinRead))
+	_, err = body.ReadFrom(http.MaxBytesReader(w, r.Body, limit))
+	request.Body = body.Bytes()
+	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
+	switch {
+	case os.IsTimeout(err):
+		return free, http1.SlowBodyError{Bytes: body.Len(), Elapsed: time.Since(begun)}
+	case tooLarge:
+		return free, http1.ErrTooLarge
+	case err != nil:
+		return free, http1.ErrBody
+	}
+	return free, nil
 }
 
 // rawPath returns the path as it appears on the request line. net/http's URL.Path is decoded.

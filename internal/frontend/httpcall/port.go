@@ -29,7 +29,7 @@ type Config struct {
 
 	CallTimeout   time.Duration // for Backend calls other than polls
 	MaxPollWait   time.Duration // the longest wait that a queue can be configured with
-	MaxBodyMemory int64         // total bytes of concurrent large requests
+	Memory        *frontend.Memory
 	Replies       frontend.ReplyLimits
 	MaxConns      int // at this limit, new connections evict unauthenticated ones
 	MaxConnsPerIP int
@@ -42,7 +42,6 @@ type Config struct {
 // Port holds what the protocols on one HTTP port share. It is safe for concurrent use.
 type Port struct {
 	Config
-	*frontend.Memory // of large requests and replies
 
 	replies     *frontend.ReplyMemory
 	conns       connTracker
@@ -55,12 +54,14 @@ func NewPort(config Config) *Port {
 	if config.Gate == nil {
 		config.Gate = NewGate()
 	}
-	memory := frontend.NewMemory(config.MaxBodyMemory)
 	return &Port{
-		Config: config, Memory: memory, replies: frontend.NewReplyMemory(memory, config.Replies, config.Clock),
+		Config: config, replies: frontend.NewReplyMemory(config.Replies, config.Clock),
 		conns: connTracker{quotas: config.Quotas, all: make(map[net.Conn]*trackedConn), perIP: make(map[netip.Addr]int)},
 	}
 }
+
+// Reserved returns the bytes that the node's requests and the port's unread replies take.
+func (p *Port) Reserved() int64 { return p.Memory.Reserved() + p.replies.Unread() }
 
 // Protocol is a front end that shares the port with CMQ's API.
 type Protocol interface {

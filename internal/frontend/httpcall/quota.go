@@ -9,7 +9,7 @@ import (
 )
 
 // Admit completes the caller of a request whose signature is valid, and checks the quotas of its account. size is the number of bytes
-// of the request. The error is a *quota.Excess.
+// of the request. It then reserves the request's memory. The error is a *quota.Excess or frontend.ErrNoRequestMemory.
 func (c *Call) Admit(size int) error {
 	c.Caller.RequestID, c.Caller.Audit = c.ID, c.port.Audit
 	account := c.Caller.Principal.Account()
@@ -23,16 +23,16 @@ func (c *Call) Admit(size int) error {
 	if excess != nil {
 		return excess
 	}
-	return nil
+	return c.reserveCopies(size)
 }
 
 // AdmitUnsigned is Admit for a request that needs no signature. The error is an *api.Error.
-func (c *Call) AdmitUnsigned() error {
+func (c *Call) AdmitUnsigned(size int) error {
 	c.Caller.RequestID, c.Caller.Audit = c.ID, c.port.Audit
 	if excess := c.port.Quotas.TakeUnsigned(c.Caller.RemoteAddr.Addr()); excess != nil {
 		return excess.Refusal()
 	}
-	return nil
+	return c.reserveCopies(size)
 }
 
 // Authorize checks the permission and the quotas for the call's action on the named queue or topic, or on a subscription of the topic.

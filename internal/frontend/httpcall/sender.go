@@ -14,15 +14,15 @@ const addressGroups = 1024
 // senderOf returns the name under which a request shares memory and gates until its signature is verified, which needs its whole body.
 // That is the account for which the connection is counted, or else the group of the client's address. The account that a request claims
 // cannot be used: any client could then use up the share of that account.
-func (p *Port) senderOf(conn net.Conn) string {
+func (p *Port) senderOf(conn net.Conn) (name string, isAccount bool) {
 	if conn == nil {
-		return ""
+		return "", false
 	}
 	if account := p.conns.accountOf(conn); account != "" {
-		return account
+		return account, true
 	}
 	group := crc32.ChecksumIEEE(proxy.RemoteAddr(conn).Addr().AsSlice()) % addressGroups
-	return "address group " + strconv.Itoa(int(group))
+	return "address group " + strconv.Itoa(int(group)), false
 }
 
 // sender is like Port.senderOf, but returns the caller's account as soon as it is known.
@@ -30,14 +30,6 @@ func (c *Call) sender() string {
 	if c.Caller.Principal != nil {
 		return c.Caller.Principal.Account()
 	}
-	return c.port.senderOf(c.Peer.Conn())
-}
-
-// ReserveBody reserves memory for reading a request from conn, which may be nil. It returns nil if there is no room.
-func (p *Port) ReserveBody(conn net.Conn, bytes int64) (free func()) {
-	memory := p.Of(p.senderOf(conn))
-	if !memory.Reserve(bytes) {
-		return nil
-	}
-	return func() { memory.Reserve(-bytes) }
+	name, _ := c.port.senderOf(c.Peer.Conn())
+	return name
 }

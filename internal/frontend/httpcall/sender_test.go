@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/iam/quota"
 )
 
@@ -19,7 +20,9 @@ type connFrom struct {
 
 func (c *connFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IP{192, 0, 2, c.host}, Port: 1} }
 
-func TestLargeBodiesOfOneSenderLeaveMemoryForOthers(t *testing.T) {
+func TestLargeBodiesOfOneSenderLeaveMemoryForOthers(t *testing.T) { synctest.Test(t, testLargeBodies) }
+
+func testLargeBodies(t *testing.T) {
 	const limit, body = 256 << 20, 8 << 20
 	type client struct {
 		host    byte
@@ -31,7 +34,10 @@ func TestLargeBodiesOfOneSenderLeaveMemoryForOthers(t *testing.T) {
 		"a new connection of the other": {client{1, "1"}, client{1, ""}},
 		"new connections of both":       {client{1, ""}, client{2, ""}},
 	} {
-		p := NewPort(Config{Quotas: quota.NewLimiter(clock.OrReal(nil)), MaxBodyMemory: limit, MaxConns: 100, MaxConnsPerIP: 100})
+		p := NewPort(Config{
+			Quotas: quota.NewLimiter(clock.OrReal(nil)), Memory: frontend.NewMemory(10 * limit),
+			MaxConns: 100, MaxConnsPerIP: 100,
+		})
 		var frees []func()
 		reserve := func(c client) bool {
 			conn := &connFrom{host: c.host}
@@ -41,13 +47,13 @@ func TestLargeBodiesOfOneSenderLeaveMemoryForOthers(t *testing.T) {
 			}
 			free := p.ReserveBody(conn, body)
 			if free != nil {
-				frees = append(frees, free)
+				frees = append(frees, free.Free)
 			}
 			return free != nil
 		}
 		for reserve(clients.flooding) {
 		}
-		require.EqualValues(t, limit/4*3, p.Reserved(), name)
+		require.EqualValues(t, limit/8*5, p.Reserved(), name)
 		require.True(t, reserve(clients.other), name)
 		for _, free := range frees {
 			free()

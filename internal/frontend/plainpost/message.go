@@ -47,7 +47,7 @@ func (c *call) checkBody() error {
 		return newFailure(http.StatusRequestEntityTooLarge, api.ErrMsgSize.Reason,
 			"the body is too large; no queue or topic accepts more than %d bytes", limits.MaxMsgSize.Max)
 	case r.Err == http1.ErrNoMemory:
-		return api.ErrThrottled
+		return frontend.ErrNoRequestMemory
 	case isSlow:
 		return api.ErrBodyTimeout(slow.Error())
 	}

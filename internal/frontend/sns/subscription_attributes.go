@@ -48,7 +48,7 @@ func (c call) readSubscriptionAttributes(given map[string]string, s *api.Subscri
 			value = withoutEmptyObject(value)
 			change.FilterPolicy, err = &value, checkText(name, value, api.MaxFilterPolicyBytes)
 			if err == nil && !c.Reserve(filterpolicy.MemoryFor(len(value))) { // the Backend parses it
-				err = c.ErrNoMemory()
+				err = frontend.ErrNoRequestMemory
 			}
 		case scopeAttribute:
 			change.FilterOnBody, err = new(value == "MessageBody"), oneOf(name, value, "MessageAttributes", "MessageBody")

@@ -152,7 +152,7 @@ func (c call) subscribeAgain(ctx context.Context, t *topic, s *api.Subscription,
 	}
 	for _, name := range slices.Sorted(maps.Keys(change.values)) {
 		if a, b := change.values[name], current[name]; a != b && !c.Reserve(awscall.MemoryPerJSONByte*(len(a)+len(b))) {
-			return c.ErrNoMemory()
+			return frontend.ErrNoRequestMemory
 		}
 		if !awscall.SameValue(change.values[name], current[name]) {
 			return invalid("Attributes", "Subscription already exists with different attributes: %s differs.", name)

@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 )
@@ -62,8 +64,16 @@ func TestRequestSizes(t *testing.T) {
 }
 
 func TestLargeRequestsCountAgainstTheMemoryLimit(t *testing.T) {
-	r := newRig(t, func(port *cmqhttp.Config, _ *awscall.Config) { port.MaxBodyMemory = 8 << 20 })
-	r.fails("403 RequestThrottled", "ListQueues", "{}%s", strings.Repeat(" ", 6<<20))
-	require.Eventually(t, func() bool { return r.port.Port().Reserved() == 0 }, 10*time.Second, time.Millisecond) // it is freed after the response
-	r.ok("ListQueues", "{}%s", strings.Repeat(" ", 1<<20))
+	memory := frontend.NewMemory(0)
+	r := newRig(t, func(port *cmqhttp.Config, _ *awscall.Config) { port.Memory = memory })
+	var held []frontend.Reservation
+	for i := 0; !memory.Copies.Exceeded(); i++ {
+		held = append(held, memory.Copies.Of(strconv.Itoa(i)).Count(64<<10))
+	}
+	r.fails("403 RequestThrottled", "ListQueues", "{}%s", strings.Repeat(" ", frontend.SmallRequest))
+	r.ok("ListQueues", "{}")
+	for _, reservation := range held {
+		reservation.Free()
+	}
+	r.ok("ListQueues", "{}%s", strings.Repeat(" ", 6<<20))
 }

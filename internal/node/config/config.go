@@ -255,7 +255,7 @@ type Limits struct {
 
 	RequestBytes int `koanf:"request_bytes" doc:"Maximum size of an HTTP request after URL encoding, in bytes. Requests of AWS clients may be twice as large." size:"true"`
 
-	TCPConnections     int           `koanf:"tcp_connections" doc:"Maximum number of open client connections over the TCP protocol. Further connections are closed immediately."`
+	TCPConnections     int           `koanf:"tcp_connections" doc:"Maximum number of open client connections over the TCP protocol. A node with little memory accepts fewer. Further connections are closed immediately."`
 	TCPUnauthenticated int           `koanf:"tcp_unauthenticated" doc:"Maximum number of TCP connections that have not logged in yet. Above it, the oldest of them is closed."`
 	TCPAuthTimeout     time.Duration `koanf:"tcp_auth_timeout" doc:"A TCP connection is closed if it has not logged in within this time."`
 	TCPIdleTimeout     time.Duration `koanf:"tcp_idle_timeout" doc:"A TCP connection is closed if the client sends nothing for this long, not even a heartbeat, or takes this long to send one frame."`
