@@ -21,6 +21,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/test/bench/rawhttp"
+	"github.com/opencmq/cmq/test/support/cgroup"
 	testcluster "github.com/opencmq/cmq/test/support/cluster"
 )
 
@@ -36,7 +37,7 @@ const (
 type cluster struct {
 	bin    string
 	dir    string
-	cgroup cgroup // of all nodes
+	cgroup cgroup.Group // of all nodes
 	nodes  []*process
 	client *client.Client // over HTTP, to the first nodes
 
@@ -170,7 +171,7 @@ func (c *cluster) close() {
 		c.client.Close()
 	}
 	c.kill()
-	if err := errors.Join(os.RemoveAll(c.dir), c.cgroup.remove()); err != nil {
+	if err := errors.Join(os.RemoveAll(c.dir), c.cgroup.Remove()); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 	}
 }
@@ -193,7 +194,7 @@ func (p *process) dir() string { return filepath.Join(p.c.dir, fmt.Sprintf("node
 // command returns a command that runs cmq in the node's network namespace and control group.
 func (p *process) command(args ...string) *exec.Cmd {
 	words := slices.Concat(p.enter, []string{p.c.bin}, args)
-	return p.c.cgroup.command(words[0], words[1:]...)
+	return p.c.cgroup.Command(words[0], words[1:]...)
 }
 
 func (p *process) start() (err error) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/test/support/cgroup"
 )
 
 const (
@@ -71,7 +72,7 @@ func (o *options) runShape(shape backlogShape) error {
 		return err
 	}
 	limit := func(c *cluster) (err error) {
-		c.cgroup, err = newCgroup(o.limitMiB << 20)
+		c.cgroup, err = cgroup.New(o.limitMiB << 20)
 		return err
 	}
 	c, err := o.clusterWith(o.bin, 1, limit, "--tcp-addr", tcpAddr, "--push-allow", "127.0.0.0/8")
@@ -88,7 +89,7 @@ func (o *options) runShape(shape backlogShape) error {
 	defer cancel()
 	b := &backlog{options: o, ctx: ctx, c: c, tcp: tcp}
 	err = b.run(shape)
-	if c.cgroup.hasKilled() {
+	if c.cgroup.HasKilled() {
 		return fmt.Errorf("the kernel killed the node, which had accepted %d messages", b.accepted.Load())
 	}
 	return err
@@ -142,7 +143,7 @@ func (b *backlog) judgeSteadiness() error {
 // persist repeats a step until it succeeds, the node is killed, or maxStall has passed.
 func (b *backlog) persist(step func() error) error {
 	for begin := time.Now(); ; pause(b.ctx, 100*time.Millisecond) {
-		if err := step(); err == nil || time.Since(begin) > maxStall || b.c.cgroup.hasKilled() {
+		if err := step(); err == nil || time.Since(begin) > maxStall || b.c.cgroup.HasKilled() {
 			return err
 		}
 	}

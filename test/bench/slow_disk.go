@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/cli/bench/load"
+	"github.com/opencmq/cmq/test/support/cgroup"
 )
 
 // The goals of the subject "disk".
@@ -102,7 +103,7 @@ func (r *diskRun) run() error {
 // onNewNode runs steps with a node whose memory is limited, and whose disk is not limited yet.
 func (r *diskRun) onNewNode(steps func() error) error {
 	c, err := r.clusterWith(r.bin, 1, func(c *cluster) (err error) {
-		c.cgroup, err = newCgroup(r.memory())
+		c.cgroup, err = cgroup.New(r.memory())
 		return errors.Join(err, listenOnTCP(c))
 	})
 	if err != nil {
@@ -115,7 +116,7 @@ func (r *diskRun) onNewNode(steps func() error) error {
 	}
 	defer r.cleanups.add(func() {
 		c.kill()
-		if err := disk.group.remove(); err != nil {
+		if err := disk.group.Remove(); err != nil {
 			fmt.Fprintln(os.Stderr, "bench:", err)
 		}
 	})()
@@ -127,7 +128,7 @@ func (r *diskRun) onNewNode(steps func() error) error {
 	}
 	defer r.tcp.Close()
 	err = steps()
-	if c.cgroup.hasKilled() {
+	if c.cgroup.HasKilled() {
 		return fmt.Errorf("the kernel killed the node, whose memory is limited to %s", mb(r.memory()))
 	}
 	return err

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/opencmq/cmq/test/support/cgroup"
 )
 
 // The limits of a common cloud disk. Reads and writes each have both.
@@ -38,9 +40,9 @@ const (
 // Version 1 of control groups limits only what the node submits itself: reads, direct writes and syncs. The kernel's
 // write-back of other data is not limited. So observe reports what the whole device did.
 type throttle struct {
-	pid      int    // of the node
-	device   string // "major:minor" of the whole disk, because a partition cannot be limited
-	group    cgroup // in version 2, the node's group with the memory limit
+	pid      int          // of the node
+	device   string       // "major:minor" of the whole disk, because a partition cannot be limited
+	group    cgroup.Group // in version 2, the node's group with the memory limit
 	version1 bool
 }
 
@@ -64,10 +66,10 @@ func newThrottle(node *process) (*throttle, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating a cgroup, which needs root: %w", err)
 	}
-	t.group = cgroup(dir)
+	t.group = cgroup.Group(dir)
 	t.version1 = true
-	if err := t.group.write("cgroup.procs", int64(t.pid)); err != nil {
-		return nil, errors.Join(err, t.group.remove())
+	if err := t.group.Write("cgroup.procs", int64(t.pid)); err != nil {
+		return nil, errors.Join(err, t.group.Remove())
 	}
 	return t, nil
 }

@@ -100,6 +100,15 @@ var releaseTable = []group{
 			defaults: []string{"CMQ_E2E_TENANT_SECONDS=10", "CMQ_E2E_TENANT_CONNECTIONS=48"}, steps: e2e("TestCostlyTenant"),
 		},
 		{
+			name:  "overload-memory",
+			shows: "with 512 MiB and all the connections that a node accepts, no flood kills it or stops a consumer",
+			needs: needs{root: true, disk: testDisk(20, "")}, minutes: 6,
+			defaults: []string{"CMQ_OVERLOAD_SECONDS=4"},
+			steps: []step{goTest{
+				packages: []string{"./test/overload"}, tag: "soak", tests: []string{"TestOverloadUnderMemoryLimit"},
+			}},
+		},
+		{
 			name:    "relocations",
 			shows:   "moves, splits and merges under load and kills lose, duplicate and reorder nothing",
 			minutes: 1,

@@ -59,6 +59,7 @@ type Options struct {
 	// SiteRelay returns the address at which the other site reaches a node's link port; nil: it connects directly.
 	SiteRelay func(addr string) string
 
+	Prefix func(id int) []string // command that executes a node's program, with the same pid; nil: none
 	Output func(id int) *os.File // destination of a node's output; nil: a file that Log reads
 }
 
@@ -156,6 +157,9 @@ func (c *Cluster) add(a, enter, seeds []string) *Node {
 	name := filepath.Join(c.dir, fmt.Sprintf("n%d", id))
 	n := &Node{ID: id, HTTP: a[0], TCP: a[1], Admin: a[3], Dir: name, Binary: o.Binary, config: name + ".yaml", log: name + ".log", enter: enter}
 	n.addrs = a[:ports]
+	if o.Prefix != nil {
+		n.enter = slices.Concat(enter, o.Prefix(id))
+	}
 	if o.Dir != nil {
 		n.Dir = o.Dir(n.ID)
 	}

@@ -1,4 +1,5 @@
-package main
+// Package cgroup runs programs under a memory limit that the kernel enforces, for benchmarks and tests. It needs root.
+package cgroup
 
 import (
 	"errors"
@@ -10,11 +11,11 @@ import (
 	"strconv"
 )
 
-// cgroup is the directory of a control group with a memory limit. The empty value stands for none.
-type cgroup string
+// Group is the directory of a control group with a memory limit. The empty value stands for none.
+type Group string
 
-// newCgroup creates a control group whose processes the kernel kills when they exceed the limit. It needs root.
-func newCgroup(limit int64) (cgroup, error) {
+// New creates a control group whose processes the kernel kills when they exceed the limit. It needs root.
+func New(limit int64) (Group, error) {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return "", err
@@ -28,34 +29,35 @@ func newCgroup(limit int64) (cgroup, error) {
 	if err != nil {
 		return "", fmt.Errorf("creating a cgroup, which needs root: %w", err)
 	}
-	g := cgroup(dir)
-	if err := errors.Join(g.write(limitFile, limit), g.write(swapFile, 0)); err != nil {
-		return "", errors.Join(err, g.remove())
+	g := Group(dir)
+	if err := errors.Join(g.Write(limitFile, limit), g.Write(swapFile, 0)); err != nil {
+		return "", errors.Join(err, g.Remove())
 	}
 	return g, nil
 }
 
-func (g cgroup) write(file string, value int64) error {
+// Write sets a file of the group.
+func (g Group) Write(file string, value int64) error {
 	return os.WriteFile(filepath.Join(string(g), file), strconv.AppendInt(nil, value, 10), 0o600)
 }
 
-// command returns a command that enters the group before the program starts, because a node reads its limit only once.
-func (g cgroup) command(program string, args ...string) *exec.Cmd {
+// Command returns a command that enters the group before the program starts, because a node reads its limit only once.
+func (g Group) Command(program string, args ...string) *exec.Cmd {
 	if g == "" {
 		return exec.Command(program, args...)
 	}
 	return exec.Command("sh", append([]string{"-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, string(g), program}, args...)...)
 }
 
-// hasKilled reports whether the kernel has killed a process of the group.
-func (g cgroup) hasKilled() bool {
+// HasKilled reports whether the kernel has killed a process of the group.
+func (g Group) HasKilled() bool {
 	version1, _ := os.ReadFile(filepath.Join(string(g), "memory.oom_control"))
 	version2, _ := os.ReadFile(filepath.Join(string(g), "memory.events"))
 	return regexp.MustCompile(`oom_kill [1-9]`).Match(append(version1, version2...))
 }
 
-// remove removes the group, if it exists. Its processes must have ended.
-func (g cgroup) remove() error {
+// Remove removes the group, if it exists. Its processes must have ended.
+func (g Group) Remove() error {
 	if err := os.Remove(string(g)); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
