@@ -108,10 +108,3 @@ groups:
         annotations:
           summary: "agent {{ $labels.agent }} is not connected{{ with $labels.subscription }}, so subscription {{ $labels.topic }}/{{ . }} waits{{ end }}"
           runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/README.md#push-deliveries-fail
-      - alert: CmqPlainLinks
-        expr: cmq_peer_plain_links > 0
-        for: 1d
-        labels: {severity: info}
-        annotations:
-          summary: "{{ $labels.instance }} speaks with other nodes unencrypted"
-          runbook_url: https://github.com/opencmq/cmq/blob/main/docs/runbooks/README.md#traffic-between-nodes-is-not-encrypted

@@ -10,7 +10,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/commands/servercmd"
 	"github.com/opencmq/cmq/internal/cli/credentials"
-	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/frontend/tlsconn"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/internal/testserver"
@@ -32,7 +31,7 @@ func (p inMemoryProcess) Ready(context.Context) error { return nil } // testserv
 func (p inMemoryProcess) Waits() string               { return p.server.Node().Waits() }
 func (p inMemoryProcess) Stop(context.Context) error  { return p.server.Stop() }
 func (p inMemoryProcess) KeyProblem() string          { return p.server.Node().KeyProblem() }
-func (p inMemoryProcess) SetPeerTLS(mode string)      { p.server.Node().SetPeerTLS(mode) }
+func (p inMemoryProcess) ReloadCertificates()         { p.server.Node().ReloadCertificates() }
 
 // failure records the first error after which a node cannot continue.
 type failure struct {
@@ -79,7 +78,6 @@ func StartNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 		KeyIDAt:          idAt,
 		KeySecretAt:      secretAt,
 		Secret:           o.Secret,
-		PeerTLS:          c.Peer.TLS,
 		Certificate:      credentials.PeerFiles(c),
 		ClientTLS:        tlsconn.Files{Cert: c.TLS.CertFile, Key: c.TLS.KeyFile, ClientCA: c.TLS.ClientCAFile},
 		TLSRequired:      c.TLS.RefusesPlaintext(),
@@ -145,12 +143,8 @@ func StartNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 		AvoidSecondCluster: o.Cluster == nil, // cmq dev knows all its nodes
 		KMSNeedsStorageKey: o.Cluster == nil, // cmq dev accepts the definitions that are written for production
 
-		NextStart: o.NextStart,
-		SharedSettings: func(peerTLS string) []drift.Setting {
-			effective := *c
-			effective.Peer.TLS = peerTLS
-			return effective.Shared()
-		},
+		NextStart:      o.NextStart,
+		SharedSettings: c.Shared,
 	}
 	if o.Cluster == nil { // cmq dev accepts any key
 		options.CheckFirstKey = c.CheckFirstKey

@@ -58,7 +58,8 @@ func (n *Node) adminConfig() adminserver.Config {
 		},
 		Membership: adminserver.Membership{
 			Balance: n.opt.Balance, HasSecret: n.opt.Secret != nil, UsageInterval: placement.ReportInterval,
-			View: n.placer.ClusterView, IsResponsive: n.network.IsResponsive, NodeLevel: n.network.NodeLevel,
+			RunsAlone: !n.network.HasCredentials(),
+			View:      n.placer.ClusterView, IsResponsive: n.network.IsResponsive, NodeLevel: n.network.NodeLevel,
 			IsReady: n.isReadyForClients, HasPublicURL: n.opt.PublicURL != "",
 			SharedSettings: n.sharedSettings, CollectSettings: n.settings.Collect, OtherSiteSettings: n.site.Health.OtherSiteSettings,
 			HasUsage: func(id api.NodeID) bool {
@@ -67,7 +68,8 @@ func (n *Node) adminConfig() adminserver.Config {
 			},
 		},
 		Maintenance: adminserver.Maintenance{
-			Finalize: n.upgrade.Finalize, EncryptionStatus: n.vault.Status, Reencrypt: n.vault.ReencryptAll, Identity: n.identity.Load,
+			AbandonKey: n.vault.AbandonKey,
+			Finalize:   n.upgrade.Finalize, EncryptionStatus: n.vault.Status, Reencrypt: n.vault.ReencryptAll, Identity: n.identity.Load,
 			Protections: n.protections,
 			Levels: func(ctx context.Context) adminapi.Levels {
 				levels := n.upgrade.Levels(n.meta.Table())

@@ -35,7 +35,6 @@ import (
 	"github.com/opencmq/cmq/internal/observe/monitor"
 	"github.com/opencmq/cmq/internal/observe/trace/otlp"
 	"github.com/opencmq/cmq/internal/raft/set"
-	"github.com/opencmq/cmq/internal/raft/transport"
 	"github.com/opencmq/cmq/internal/route"
 	"github.com/opencmq/cmq/internal/store/datadir"
 	"github.com/opencmq/cmq/internal/store/encryption"
@@ -57,6 +56,9 @@ func (n *Node) build() (err error) {
 		return err
 	}
 	n.buildMetadata()
+	if err := n.network.CheckCredentials(); err != nil {
+		return err
+	}
 	n.buildRouter()
 	if err := n.buildDelivery(); err != nil {
 		return err
@@ -105,11 +107,11 @@ func (n *Node) buildNetwork() (err error) {
 		return err
 	}
 	n.network = peers.New(peers.Config{
-		Self: o.ID, Version: o.Version, Seeds: o.Nodes, Listener: o.Peer, Dial: o.Dial, Secret: o.Secret, Certificate: n.certs.Peer, TLS: o.PeerTLS,
+		Self: o.ID, Version: o.Version, Seeds: o.Nodes, Listener: o.Peer, Dial: o.Dial, Secret: o.Secret, Certificate: n.certs.Peer,
 		Identity: n.identity, Metadata: n.metadataCache, Clock: n.clock, Logger: n.log,
 		Peer: func(id api.NodeID) liveness.Peer { return n.contact.Peer(id) },
 	})
-	return n.checkRestoredCredentials()
+	return nil
 }
 
 // buildMetadata creates the metadata service, and the vault for the secrets in the metadata.
@@ -128,7 +130,6 @@ func (n *Node) buildMetadata() {
 	n.vault = vault.New(vault.Config{
 		Self: n.opt.ID, Secret: n.opt.Secret, Meta: n.meta, Leading: n.metadataCache.Leading, Clock: n.clock, Logger: n.log,
 		Reachable: func(id api.NodeID) bool { return n.network.NodeLevel(id).Reachable },
-		Disabled:  func() bool { return n.network.Mode() == transport.Off },
 		HasLog:    func() bool { return n.sets.Get(api.ControllerSet) != nil },
 		PurgeLog:  n.sets.PurgeMetadataLog,
 		ChangeSites: func(ctx context.Context, change func(*api.Sites) error) error {

@@ -1,27 +1,27 @@
 package node
 
 import (
-	"fmt"
+	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/drift"
-	"github.com/opencmq/cmq/internal/raft/transport"
+	"github.com/opencmq/cmq/internal/store/datadir"
 )
 
-// protections lists the security settings in use, which a backup records. A node with peer.tls: off is being taken off its secret or
-// certificate, so those are omitted.
+// protections lists the security settings in use, which a backup records.
 func (n *Node) protections() (settings []string) {
-	peerTLS := n.network.Mode() != transport.Off
 	add := func(setting string, given bool) {
 		if given && !slices.Contains(settings, setting) {
 			settings = append(settings, setting)
 		}
 	}
-	add("cluster.secret_file", peerTLS && n.opt.Secret != nil)
-	add("peer.cert_file", peerTLS && n.certs.Peer != nil)
+	add("cluster.secret_file", n.opt.Secret != nil)
+	add("peer.cert_file", n.certs.Peer != nil)
 	add("tls.cert_file", n.certs.Client != nil)
 	add("tls.required", n.opt.TLSRequired)
 	add("tls.admin_required", n.opt.AdminTLSRequired)
@@ -34,10 +34,10 @@ func (n *Node) protections() (settings []string) {
 	})
 	for _, s := range shared {
 		switch s.Name {
-		case "peer.tls", drift.StorageEncryption: // the credentials and the key turn these on
+		case drift.StorageEncryption: // the key turns it on
 		case drift.TLSRequired: // added above; false is no protection, although it is not the default
 		case "cluster.secret_file", "peer.cert_file", "peer.ca_file":
-			add(s.Name, peerTLS && !s.Default)
+			add(s.Name, !s.Default)
 		case "storage.key_file", "storage.key_command":
 			add(s.Name, encrypts && !s.Default)
 		default:
@@ -47,16 +47,21 @@ func (n *Node) protections() (settings []string) {
 	return settings
 }
 
-// checkRestoredCredentials refuses to start the first node of a restored cluster without the secret or the certificate that
-// protected the original cluster. In the original, the other nodes would have rejected such a node. Here it would admit any node,
-// and replicate all messages to it.
-func (n *Node) checkRestoredCredentials() error {
-	id := n.identity.Load()
-	if !id.NeedsCredentials || n.opt.Secret != nil || n.certs.Peer != nil || n.network.Mode() != transport.Require {
-		return nil
+// recordAuthentication sets Identity.Private once the node has reached a majority. Until then, release 0.9.0 can still
+// rejoin a cluster without a secret, to which this release was installed too early.
+func (n *Node) recordAuthentication(ctx context.Context) {
+	for n.network.HasCredentials() && !n.identity.Load().Private && ctx.Err() == nil {
+		err := n.meta.Sync(ctx)
+		if err == nil {
+			err = n.identity.Update(func(id *datadir.Identity) bool {
+				id.Private = true
+				return true
+			})
+		}
+		if err != nil {
+			clock.Wait(ctx, n.clock, time.Second, nil)
+		}
 	}
-	return fmt.Errorf("%s was restored from a cluster whose nodes had a secret or certificates, and this node has neither, so it would admit any node: "+
-		"set cluster.secret_file to the old cluster's secret, or set peer.cert_file. To run without this protection, set peer.tls: off", n.opt.DataDir)
 }
 
 // sharedSettings describes this node's settings that must agree with other nodes.
@@ -64,11 +69,7 @@ func (n *Node) sharedSettings() []drift.Setting {
 	if n.opt.SharedSettings == nil {
 		return nil
 	}
-	peerTLS := ""
-	if n.opt.Secret != nil || n.certs.Peer != nil {
-		peerTLS = map[transport.Mode]string{transport.Off: "off", transport.Auto: "auto", transport.Require: "require"}[n.network.Mode()]
-	}
-	list := n.opt.SharedSettings(peerTLS)
+	list := n.opt.SharedSettings()
 	for i := range list {
 		if list[i].Name == drift.StorageEncryption {
 			list[i].Storage = n.storage()

@@ -57,9 +57,6 @@ func peerStats(t *transport.Transport) *metrics.PeerStats {
 	s := &metrics.PeerStats{
 		BytesSent: c.BytesSent.Load(), BytesReceived: c.BytesReceived.Load(), Dropped: c.Dropped.Load(), Refused: c.Refused.Load(), Lost: c.Lost.Load(),
 	}
-	for _, links := range t.PlainLinks() {
-		s.PlainLinks += links
-	}
 	return s
 }
 

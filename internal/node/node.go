@@ -240,6 +240,7 @@ func (n *Node) runAsMember() {
 	n.network.AnnounceIdentity()
 	n.network.Connect()
 	n.run(n.member.Register)
+	n.run(n.recordAuthentication)
 	n.run(n.member.MaintainConnections)
 	n.run(n.contact.PollMetadata)
 	n.run(n.contact.FollowPeers)

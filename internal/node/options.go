@@ -68,7 +68,6 @@ type Options struct {
 	// Certificate authenticates this node to its peers, instead of Secret or in addition to it. It may be zero. The files are
 	// reloaded when they change.
 	Certificate peerauth.Files
-	PeerTLS     string // when to use TLS with peers: auto, require or off; see peers.Network.Mode for empty. TLS needs Secret or Certificate
 
 	// ClientTLS is the certificate of the HTTP and TCP listeners. Zero disables client TLS. The files are reloaded when they change.
 	ClientTLS   tlsconn.Files
@@ -78,7 +77,7 @@ type Options struct {
 
 	HTTP  net.Listener // nil disables this front end
 	TCP   net.Listener
-	Peer  net.Listener // nil for a single-node cluster
+	Peer  net.Listener // nil for a single-node cluster; a listener needs Secret or Certificate
 	Admin net.Listener
 
 	UnsignedAdmin string // the setting auth.unsigned_admin; empty means "owner"
@@ -95,9 +94,8 @@ type Options struct {
 
 	UnsignedForQueues bool // see notification.Config.UnsignedForQueues
 
-	// SharedSettings describes the configured settings that must agree with other nodes, given the value of peer.tls that is in
-	// effect. If it is nil, the node has no such settings.
-	SharedSettings func(peerTLS string) []drift.Setting
+	// SharedSettings describes the configured settings that must agree with other nodes. It may be nil.
+	SharedSettings func() []drift.Setting
 
 	// NextStart reads the configuration again. If it is nil, the node does not check that it could restart.
 	NextStart func() (restart.Inputs, error)

@@ -30,14 +30,10 @@ func (n *Node) startTransport() {
 		Handler: peerHandler{n}, OnDiscovery: n.member.ServeBootstrapRequest, OtherCluster: n.member.RecordCaller,
 		TooOld: n.fail, LeftBehind: n.member.NotifyRecoveredWithoutNode, Removed: n.member.MarkRemoved,
 	})
-	n.run(n.network.PersistTLSPeers)
 }
 
-// SetPeerTLS applies a new value of Options.PeerTLS, and triggers a reload of the certificates.
-func (n *Node) SetPeerTLS(mode string) {
-	n.certs.Reload()
-	n.network.SetTLS(mode)
-}
+// ReloadCertificates makes the node read its certificates again.
+func (n *Node) ReloadCertificates() { n.certs.Reload() }
 
 // Receive implements transport.Handler.
 func (p peerHandler) Receive(from api.NodeID, id api.SetID, m set.Message) {

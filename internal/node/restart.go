@@ -3,7 +3,6 @@ package node
 import (
 	"github.com/opencmq/cmq/internal/delivery/push/sms"
 	"github.com/opencmq/cmq/internal/node/restart"
-	"github.com/opencmq/cmq/internal/raft/transport"
 )
 
 // buildRestartCheck creates the check of the node's files, if its configuration can be read again.
@@ -17,9 +16,7 @@ func (n *Node) buildRestartCheck() {
 		Running: restart.Identity{Node: o.ID, Cluster: o.Cluster, SiteNumber: o.Site.Number(o.FirstBlock), DataDir: o.DataDir},
 		Certs:   n.certs,
 		Keys:    o.Storage.Keys, Encryption: n.encryption, CheckSecret: n.vault.CheckNextStart,
-		NeedsCredentials: func() bool {
-			return n.network.HasCredentials() && n.network.Mode() != transport.Off && len(n.meta.Table().Nodes()) > 1
-		},
+		NeedsCredentials: func() bool { return len(n.meta.Table().Nodes()) > 1 },
 		CheckSMS: func(g sms.Gateway) error {
 			_, err := sms.New(g, n.sender.Web)
 			return err

@@ -48,6 +48,7 @@ for script in bash-completion/completions/cmq zsh/vendor-completions/_cmq fish/v
 done
 # Some systems tell dpkg to skip documentation, so this looks at the package's list.
 dpkg --listfiles cmq | grep -x /usr/share/doc/cmq/docs/runbooks/README.md >/dev/null || fail "the package has no runbooks"
+[ "$(stat -c %U:%a /etc/cmq/cluster.secret)" = cmq:600 ] || fail "the package has not created a private cluster secret"
 start
 ! wait "$node" || fail "a node without an access key ran"
 node=
@@ -77,6 +78,6 @@ stop
 dpkg --remove cmq
 [ ! -e /usr/bin/cmq ] && [ -e /etc/cmq/cmq.yaml ] || fail "a removed package leaves its configuration, and nothing else"
 dpkg --purge cmq
-[ ! -e /etc/cmq ] || fail "a purged package leaves no configuration"
+[ "$(ls /etc/cmq)" = cluster.secret ] || fail "a purged package leaves the cluster secret, and no configuration"
 [ -n "$(ls /var/lib/cmq)" ] || fail "messages were removed with the package"
 echo "installed, started, upgraded, removed and purged"

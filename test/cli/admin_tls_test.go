@@ -75,7 +75,7 @@ func TestCommandsUseTLSAtTheAdminAddress(t *testing.T) {
 		{line: "key list --admin $offered --server-ca $dir/none", fails: true, says: "cannot read the CA"},
 		// These two fail because the certificate is in the last quarter of its lifetime.
 		{line: "doctor --all --admin https://$required --server-ca $ca", fails: true, says: "node 3 of cluster"},
-		{line: "cluster status --admin https://$required --server-ca $ca", fails: true, says: "  PEER TLS  "},
+		{line: "cluster status --admin https://$required --server-ca $ca", fails: true, says: "  REPLICAS  "},
 	} {
 		var out bytes.Buffer
 		a := &app.App{Stdout: &out, Stderr: &out, Environ: []string{"HOME=" + dir, expand(row.env)}}

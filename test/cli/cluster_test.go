@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/commands/servercmd"
+	"github.com/opencmq/cmq/internal/cli/credentials"
 	"github.com/opencmq/cmq/internal/cli/exit"
 )
 
@@ -84,6 +86,8 @@ func TestWhileAClusterWaitsForItsNodes(t *testing.T) {
 	require.NoError(t, err)
 	defer away.Close()
 	go closeAll(away)
+	secretFile := filepath.Join(t.TempDir(), "secret")
+	require.NoError(t, credentials.MakeSecret(secretFile))
 	started := make(chan servercmd.NodeAddrs, 1)
 	a := &app.App{Stdout: new(syncBuffer), Stderr: errs, Environ: withFirstKey()}
 	start := func(ctx context.Context, o servercmd.NodeOptions) (servercmd.Process, error) {
@@ -92,7 +96,8 @@ func TestWhileAClusterWaitsForItsNodes(t *testing.T) {
 	}
 	go func() {
 		code <- cli.Run(t.Context(), a, start, []string{"server", "--data-dir", dir, "--http-addr", "127.0.0.1:0", "--tcp-addr", "off", "--admin-addr", "127.0.0.1:0",
-			"--peer-addr", "127.0.0.1:0", "--cluster-nodes", "1=here:1,2=" + away.Addr().String()})
+			"--peer-addr", "127.0.0.1:0", "--cluster-nodes", "1=here:1,2=" + away.Addr().String(),
+			"--cluster-secret-file", secretFile})
 	}()
 	p := <-started
 	require.Contains(t, errs.next("waiting for a cluster"), "INFO", "nodes that start together wait for each other")

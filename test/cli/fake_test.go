@@ -236,7 +236,7 @@ func (n *fakeNode) Ready(context.Context) error {
 
 func (n *fakeNode) Waits() string { return "set 3 has no leader" }
 
-func (n *fakeNode) SetPeerTLS(string) {}
+func (n *fakeNode) ReloadCertificates() {}
 
 func (n *fakeNode) Failed() <-chan struct{} { return n.failed }
 

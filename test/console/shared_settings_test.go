@@ -16,7 +16,7 @@ import (
 
 func TestPageForANewNodeHasTheSettingsAndFiles(t *testing.T) {
 	s := open(t, func(o *node.Options) {
-		o.SharedSettings = func(string) []drift.Setting {
+		o.SharedSettings = func() []drift.Setting {
 			return []drift.Setting{{Name: "push.allow", Value: "10.0.0.0/8"}, {Name: "tls.client_ca_file", Value: "/ca.pem", Step: "copy /ca.pem"}}
 		}
 	}).signInWithBothKeys()
@@ -26,8 +26,8 @@ func TestPageForANewNodeHasTheSettingsAndFiles(t *testing.T) {
 }
 
 func TestClusterPageShowsSettingsThatDiffer(t *testing.T) {
-	allow := func(value string) func(string) []drift.Setting {
-		return func(string) []drift.Setting {
+	allow := func(value string) func() []drift.Setting {
+		return func() []drift.Setting {
 			return []drift.Setting{{Name: "push.allow", Value: value, Digest: "of " + value, Impact: adminapi.ImpactMessages}}
 		}
 	}
@@ -46,7 +46,7 @@ func TestPagesWarnOfEncryptionThatANodeLacks(t *testing.T) {
 	t.Parallel()
 	for value, warns := range map[string]bool{"off": true, "on": false} {
 		s := open(t, func(o *node.Options) {
-			o.SharedSettings = func(string) []drift.Setting {
+			o.SharedSettings = func() []drift.Setting {
 				return []drift.Setting{{Name: drift.StorageEncryption, Value: value, Public: true}}
 			}
 		}).signInWithBothKeys()

@@ -126,7 +126,8 @@ func (v *visitor) startNodes(at int64) {
 		o.Key.ID = cluster.SecretID
 		o.Key.Secret = secretKey
 		o.Issuers = v.issuers()
-		o.Secret, o.Storage.Keys = v.keys(secretFile), v.keys(storageKeyFile)
+		o.Secret = cmp.Or(v.keys(secretFile), o.Secret) // an old cluster may have had none
+		o.Storage.Keys = v.keys(storageKeyFile)
 		o.Site, o.Link, o.LeaseTerm = v.site, v.link, leaseTerm
 		o.KeepUsage, o.KeepAudit, o.DialEndpoint = retention, retention, v.net.Dial
 	})

@@ -180,9 +180,9 @@ func requireCredentialsAreNeeded(t *testing.T, c *cluster.Cluster, binary string
 	require.NoError(t, err)
 	other := strings.Replace(string(config), n.SecretFile(), newSecret(t, binary), 1)
 	none := regexp.MustCompile(`(?m)^(cluster.secret_file|site):.*$`).ReplaceAllString(string(config), "")
-	for _, wrong := range []string{other, none} {
+	for wrong, cause := range map[string]string{other: "cannot ask the others", none: "cluster.secret_file is not set"} {
 		c.Edit(n, func(string) string { return wrong })
-		require.False(t, requireExit(t, c, n, binary, "cannot ask the others"))
+		require.False(t, requireExit(t, c, n, binary, cause))
 	}
 	c.Edit(n, func(string) string { return string(config) })
 	start(c, n, older)

@@ -26,6 +26,7 @@ var mainScenarios = []scenario{
 	{"the runbook works", followRunbook},
 	{"the installation of the manual", upgradeManualInstallation},
 	{"a single node finalizes by itself", upgradeAlone},
+	{"the package's node has no secret", upgradePackagedNode},
 	{"sites of two releases fail over", failOverBetweenReleases},
 	{"an older site cannot join", requireCannotJoin},
 	{"released commands work", runReleasedCommands},

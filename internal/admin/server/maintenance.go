@@ -34,6 +34,8 @@ type Maintenance struct {
 	EncryptionStatus func(*meta.Table) adminapi.EncryptionStatus
 	// Reencrypt encrypts secrets with the newest key until all are done or the context ends.
 	Reencrypt func(context.Context) error
+	// AbandonKey gives up the secrets that are encrypted with a lost key, until all are done or the context ends.
+	AbandonKey func(ctx context.Context, fingerprint string) (adminapi.AbandonedKey, error)
 
 	// Identity returns the identity in the node's data directory.
 	Identity func() *datadir.Identity
@@ -106,6 +108,15 @@ func (h *maintenanceHandlers) reencrypt(ctx context.Context, _ *adminapi.None) (
 		return adminapi.EncryptionStatus{}, err
 	}
 	return h.EncryptionStatus(h.Meta.Table()), nil
+}
+
+func (h *maintenanceHandlers) abandonKey(ctx context.Context, lost *adminapi.LostKey) (adminapi.AbandonedKey, error) {
+	ctx, cancel := withTimeout(ctx, maintenanceTimeout)
+	defer cancel()
+	if err := h.Meta.Sync(ctx); err != nil {
+		return adminapi.AbandonedKey{}, err
+	}
+	return h.AbandonKey(ctx, lost.Key)
 }
 
 func (h *maintenanceHandlers) getBackupInfo(ctx context.Context, _ url.Values) (adminapi.BackupInfo, error) {

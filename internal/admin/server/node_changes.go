@@ -112,6 +112,9 @@ func (h *membershipHandlers) awaitUsage(ctx context.Context) {
 func (h *membershipHandlers) validateNodeChange(c *adminapi.NodeChange) error {
 	table := h.Meta.Table()
 	switch {
+	case c.Do == "add" && h.RunsAlone:
+		return adminapi.Errorf(adminapi.CodeConflict, "this node has no cluster secret, so it accepts no other node: "+
+			"run cmq cluster secret /etc/cmq/cluster.secret, set cluster.secret_file to that file, and restart the node")
 	case c.Do == "add":
 		for _, o := range table.Nodes() {
 			if c.Peer != "" && o.Peer == c.Peer {

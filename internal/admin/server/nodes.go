@@ -17,6 +17,7 @@ import (
 type Membership struct {
 	Balance       bool          // the setting cluster.balance
 	HasSecret     bool          // the node has a cluster secret
+	RunsAlone     bool          // the node has neither a secret nor a certificate, and so accepts no other node
 	HasPublicURL  bool          // the setting sqs.public_url is set
 	UsageInterval time.Duration // how often nodes report their disk space
 

@@ -73,6 +73,7 @@ func (s *Server) bindEndpoints(cfg *Config) {
 	maintenance := &maintenanceHandlers{Node: n, Maintenance: cfg.Maintenance, collectSettings: membership.CollectSettings}
 	bindGet(s, adminapi.GetEncryption, maintenance.getEncryption)
 	bindPost(s, adminapi.Reencrypt, maintenance.reencrypt)
+	bindPost(s, adminapi.AbandonKey, maintenance.abandonKey)
 	bindGet(s, adminapi.GetLevels, maintenance.getLevels)
 	bindPost(s, adminapi.FinalizeUpgrade, maintenance.finalizeUpgrade)
 	bindGet(s, adminapi.GetBackupInfo, maintenance.getBackupInfo)

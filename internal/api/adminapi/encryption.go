@@ -31,3 +31,14 @@ func (s *EncryptionStatus) Left() int {
 	}
 	return left
 }
+
+// LostKey names an encryption key whose line of the cluster secret is lost.
+type LostKey struct {
+	Key string `json:"key"` // its fingerprint
+}
+
+// AbandonedKey is the result of giving up the stored secrets of a LostKey.
+type AbandonedKey struct {
+	Steps []string `json:"steps"` // what the operator must set again
+	Left  int      `json:"left"`  // the number of secrets that still need the key
+}

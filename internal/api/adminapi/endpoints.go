@@ -18,6 +18,7 @@ func Routes() []Route {
 		ListTrustRules.Route, AddTrustRule.Route, EnableTrustRule.Route, DisableTrustRule.Route, ResetTrustRule.Route, DeleteTrustRule.Route,
 		SetTrustRule.Route, ListBlocks.Route, BlockSubject.Route, UnblockSubject.Route,
 		ListShares.Route, ChangeShare.Route, ExplainAccess.Route, GetCaller.Route, ResolveAddress.Route, GetEncryption.Route, Reencrypt.Route,
+		AbandonKey.Route,
 		ListNodes.Route, ChangeNode.Route, SetReplicas.Route, GetNodeConfig.Route, CanStop.Route,
 		GetLevels.Route, FinalizeUpgrade.Route, GetBackupInfo.Route, ReadReplica.Route, RecordBackup.Route,
 		GetPlacement.Route, ChangePlacement.Route, ListRelocations.Route, AwaitRelocation.Route, PlanEvacuation.Route, GetPlan.Route,
@@ -225,6 +226,11 @@ var (
 		Path: "/cluster/sealing", Access: Operator,
 		Summary: "Re-encrypts stored secrets with the key from the first line of the cluster secret; each request works for a few seconds, " +
 			"so repeat it until all secrets use that key.",
+	})
+	AbandonKey = post[LostKey, AbandonedKey](Route{
+		Path: "/cluster/sealing/lost", Access: Operator, Strict: true,
+		Summary: "Gives up the stored secrets that need a lost line of the cluster secret, and pauses the " +
+			"subscriptions that used them; repeat it until none is left.",
 	})
 )
 

@@ -116,6 +116,7 @@ const olderThanTheConvention = `
 	GetLiveness GetReadiness GetMetrics GetQueueMetrics GetState GetSlowRequests GetCopyProgress Relay GetProfiles
 	GetProgramName GetCPUProfile GetSymbols GetExecutionTrace ListKeys ChangeKey ListAccounts ChangeAccount ListUsers
 	ChangeUser ListPolicies ChangePolicy ListShares ChangeShare ExplainAccess GetEncryption Reencrypt ListNodes
+	AbandonKey
 	ChangeNode CanStop GetLevels FinalizeUpgrade GetBackupInfo ReadReplica GetPlacement ChangePlacement ListRelocations
 	AwaitRelocation PlanEvacuation GetPlan ListAlarms ChangeAlarms ListAlarmEvents QueryHistory GetUsage GetAuditLog
 	GetSiteStatus ChangeLink GetSwitch StartSwitch DeclareStandalone ChangeWitness ReconcileSites ActionDescribeSites

@@ -196,30 +196,20 @@ type Node struct {
 
 // Peers describes the security of the node's connections to other nodes.
 type Peers struct {
-	// TLS is auto, require or off. It is empty if the cluster has no secret, so that peers are not authenticated.
+	// TLS is always require. A node of release 0.9.0 may report auto or off, or nothing if it has no secret.
 	TLS string `json:"tls"`
-	// Open is set if other machines may reach the peer address and not every connection must authenticate.
-	Open bool `json:"open"`
 	// Begins is when the node's certificate became valid, or nil if it has none.
 	Begins *time.Time `json:"certificateBegins,omitempty"`
 	// Expires is when the node's certificate expires, or nil if it has none.
 	Expires *time.Time `json:"certificateExpires,omitempty"`
-	// Plain lists the nodes with unencrypted connections to or from this node.
-	Plain []PlainLinks `json:"plain"`
 	// AuthFailures lists the nodes with which mutual authentication fails, most likely because the secrets differ.
 	AuthFailures []AuthFailure `json:"distrust,omitempty"`
 }
 
 // AuthFailure says why this node and another node cannot authenticate each other.
 type AuthFailure struct {
-	Node api.NodeID `json:"node,omitempty"` // 0: any
+	Node api.NodeID `json:"node,omitempty"`
 	Why  string     `json:"why"`
-}
-
-// PlainLinks counts the unencrypted connections with one node.
-type PlainLinks struct {
-	Node  api.NodeID `json:"node"`
-	Links int        `json:"links"`
 }
 
 // Set is this node's replica of one set.

@@ -71,6 +71,17 @@ func (d *DiskCopy) Load() {
 	}
 }
 
+// ReadDiskCopy returns the metadata in a directory that another process may be using. The table is empty if the copy is
+// missing, unreadable or of another cluster.
+func ReadDiskCopy(fsys vfs.FS, dir string, cluster datadir.Number) *meta.Table {
+	d := &DiskCopy{cfg: DiskCopyConfig{Metadata: controller.NewMetadataCache()}, cluster: cluster}
+	data, err := vfs.ReadFile(fsys, datadir.MetadataCopy(dir))
+	if err == nil {
+		_ = d.publish(data) // an error leaves the table empty
+	}
+	return d.cfg.Metadata.Table()
+}
+
 func (d *DiskCopy) publish(data []byte) error {
 	const idSize, checksumSize = 8, 4
 	end := len(data) - checksumSize

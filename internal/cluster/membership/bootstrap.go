@@ -178,7 +178,7 @@ func (m *Member) becomeMember(promised datadir.Number, d bootstrap.Decision) (en
 	err = m.cfg.Identity.Update(func(id *datadir.Identity) bool {
 		*id, entered = d.Enter(*id, promised)
 		id.FirstBlock = m.cfg.FirstBlock
-		id.Private = m.cfg.Network.HasCredentials() && m.cfg.Network.Mode() == transport.Require
+		id.Private = m.cfg.Network.HasCredentials()
 		return entered
 	})
 	return entered, err
@@ -269,12 +269,6 @@ func (m *Member) askSeed(ctx context.Context, other *api.Node, question []byte) 
 	defer cancel()
 	old := datadir.Number(datadir.ClusterID(m.cfg.Cluster))
 	answer, err := m.cfg.Network.Ask(ctx, other.ID, other.Peer, uint64(old), question)
-	if no, ok := errors.AsType[*transport.RefusedError](err); ok && no.Reason() == transport.RefusedUnknownKind {
-		// Only the first release refuses the question. Such a node must be noticed, like every node below the floor.
-		first := bootstrap.Node{ID: other.ID, Name: m.cfg.Cluster, Cluster: old, Stamp: old}
-		first.Version = api.Level(api.FirstLevel).Release()
-		return &bootstrap.Response{Node: first}, nil
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -23,9 +23,6 @@ func (m *Member) CheckFloor(ctx context.Context) error {
 	if self.ActiveLevel >= api.FloorLevel {
 		return nil
 	}
-	if len(m.cfg.Identity.Load().SpokeTLS) > 0 && !m.cfg.Network.HasCredentials() {
-		return cannotAsk("they use a cluster secret or certificates, and this node has neither")
-	}
 	answers, refusals := m.askNodes(ctx, m.cfg.Network.KnownNodes(), nil)
 	members := slices.DeleteFunc(answers, func(n bootstrap.Node) bool { return n.Cluster != self.Cluster })
 	older := bootstrap.OlderNodes(members)

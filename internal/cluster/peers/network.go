@@ -28,12 +28,11 @@ type Config struct {
 	Self     api.NodeID
 	Version  string       // of the program
 	Seeds    []api.Node   // the configured nodes, including this node
-	Listener net.Listener // nil for a single-node cluster
+	Listener net.Listener // nil for a single-node cluster, and always without Secret and Certificate
 	// Dial connects to other nodes. If it is nil, the real network is used.
 	Dial        func(ctx context.Context, network, addr string) (net.Conn, error)
 	Secret      *secret.Ring          // the cluster secret; may be nil
 	Certificate *peerauth.Certificate // presented to peers; may be nil
-	TLS         string                // the initial value of the setting peer.tls
 	Identity    *datadir.IdentityStore
 	Metadata    *controller.MetadataCache
 	Clock       clock.Clock
@@ -51,9 +50,6 @@ type Network struct {
 	prover         *peerauth.Authenticator // nil if the node has neither a cluster secret nor a certificate
 	listeningSince time.Duration           // by the monotonic clock; set by Listen, before it publishes the transport
 
-	peerTLS         atomic.Pointer[string] // the current value of the setting peer.tls
-	tlsPeersChanged chan struct{}          // capacity 1; signals that the list of peers known to use TLS has changed
-
 	connecting sync.Mutex                   // held during Connect; guards beforeMove
 	beforeMove map[api.NodeID]string        // Identity.BeforeMove, even if the disk is too full to store it
 	withheld   atomic.Pointer[[]api.NodeID] // the nodes whose stored addresses are not used; never nil
@@ -61,9 +57,8 @@ type Network struct {
 
 // New returns a Network that has no transport yet.
 func New(cfg Config) *Network {
-	n := &Network{cfg: cfg, incarnation: rand.Uint64(), tlsPeersChanged: make(chan struct{}, 1)}
+	n := &Network{cfg: cfg, incarnation: rand.Uint64()}
 	n.prover = newProver(cfg)
-	n.peerTLS.Store(&cfg.TLS)
 	n.withheld.Store(new([]api.NodeID))
 	n.beforeMove = map[api.NodeID]string{}
 	maps.Copy(n.beforeMove, cfg.Identity.Load().BeforeMove)
@@ -73,10 +68,9 @@ func New(cfg Config) *Network {
 // Listen starts to accept connections from other nodes. The caller sets the handler and the event callbacks in cfg, and Listen sets
 // the other fields. Config.Listener must not be nil. The node connects to its peers only after Connect.
 func (n *Network) Listen(cfg transport.Config) {
-	n.warnIfOpen()
 	id := n.cfg.Identity.Load()
 	cfg.Node, cfg.Listener, cfg.Dial, cfg.Clock, cfg.Logger = n.cfg.Self, n.cfg.Listener, n.cfg.Dial, n.cfg.Clock, n.cfg.Logger
-	cfg.Auth, cfg.Mode, cfg.TLSPeers, cfg.OnTLSChange = n.prover, n.Mode(), id.SpokeTLS, n.notifyTLSPeersChanged
+	cfg.Auth = n.prover
 	cfg.IsRemoved = func(peer api.NodeID) bool { return n.cfg.Metadata.Table().StateOf(peer).Removed }
 	if id.Member() {
 		cfg.Cluster, cfg.Self, cfg.Former = n.cfg.Identity.Stamp(), n.selfDescription(), n.formerClusterIDs()
@@ -86,7 +80,6 @@ func (n *Network) Listen(cfg transport.Config) {
 	}
 	n.listeningSince = n.cfg.Clock.Mono()
 	n.transport.Store(transport.New(cfg))
-	n.notifyTLSPeersChanged() // with peer TLS off, this clears the stored list of TLS peers
 }
 
 // Transport returns the transport, or nil if the node does not listen.
@@ -99,7 +92,7 @@ func (n *Network) Ask(
 	if t := n.transport.Load(); t != nil {
 		return t.Ask(ctx, to, addr, cluster, question)
 	}
-	cfg := transport.Config{Node: n.cfg.Self, Dial: n.cfg.Dial, Auth: n.prover, Mode: n.Mode()}
+	cfg := transport.Config{Node: n.cfg.Self, Dial: n.cfg.Dial, Auth: n.prover}
 	return transport.Ask(ctx, cfg, to, addr, cluster, question)
 }
 
@@ -258,7 +251,7 @@ func (n *Network) selfDescription() transport.NodeInfo {
 	id := n.cfg.Identity.Load()
 	return transport.NodeInfo{
 		Cluster: uint64(id.ID), Directory: uint64(id.Directory), Incarnation: n.incarnation, Addr: n.Advertised().Peer,
-		Version: n.cfg.Version, TLS: n.prover != nil,
+		Version: n.cfg.Version,
 	}
 }
 

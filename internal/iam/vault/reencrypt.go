@@ -32,7 +32,7 @@ func (v *Vault) Run(ctx context.Context) {
 	reloaded := make(chan struct{}, 1)
 	defer v.guardSecret(ctx, reloaded)()
 	for ctx.Err() == nil {
-		table, reported := v.cfg.Meta.Table(), v.fingerprintsToReport()
+		table, reported := v.cfg.Meta.Table(), v.Fingerprints()
 		if now := strings.Join(reported, " "); table.Version() > 0 && (table != checked || now != checkedKeys) {
 			if err := v.encryptPlaintextSecrets(ctx, table, reported); err != nil {
 				v.cfg.Logger.Debug("the secrets stored in the metadata could not be encrypted yet", "err", err)
@@ -47,16 +47,6 @@ func (v *Vault) Run(ctx context.Context) {
 	}
 }
 
-// fingerprintsToReport returns the fingerprints of this node's keys, or fingerprintOff if the node is being taken off the cluster
-// secret.
-func (v *Vault) fingerprintsToReport() []string {
-	reported := v.Fingerprints()
-	if reported != nil && v.cfg.Disabled() {
-		return []string{fingerprintOff}
-	}
-	return reported
-}
-
 // reportFingerprints records the fingerprints in the metadata, unless they are already there.
 func (v *Vault) reportFingerprints(ctx context.Context, table *meta.Table, reported []string) error {
 	if slices.Equal(table.EncryptionKeysOf(v.cfg.Self), reported) {
@@ -66,7 +56,7 @@ func (v *Vault) reportFingerprints(ctx context.Context, table *meta.Table, repor
 }
 
 // encryptPlaintextSecrets reports this node's fingerprints. On the leader of set 0 it then encrypts the secrets that are in
-// plaintext, or decrypts all secrets if encryption is being disabled.
+// plaintext.
 func (v *Vault) encryptPlaintextSecrets(ctx context.Context, table *meta.Table, reported []string) error {
 	ctx, cancel := clock.WithTimeout(ctx, v.cfg.Clock, callTimeout)
 	defer cancel()
@@ -78,32 +68,11 @@ func (v *Vault) encryptPlaintextSecrets(ctx context.Context, table *meta.Table, 
 		v.cfg.Logger.Warn("no node can decrypt the key that signs SNS envelopes, so it is discarded; the next envelope is signed with a new key")
 		return v.cfg.Meta.Change(ctx, &meta.DiscardSigningKey{PrivateKey: table.SigningKey().PrivateKey})
 	}
-	if encryptionIsBeingDisabled(table) {
-		return v.decryptAllSecrets(ctx, table)
-	}
 	if v.secretsByKey(table)[""] == 0 {
 		return nil
 	}
 	_, err := v.reencryptSecrets(ctx, table, func(fingerprint string) bool { return fingerprint == "" })
 	return err
-}
-
-// decryptAllSecrets stores all secrets in plaintext again, so that the nodes can run without the cluster secret.
-func (v *Vault) decryptAllSecrets(ctx context.Context, table *meta.Table) error {
-	for _, h := range listStoredSecrets(table) {
-		if !encrypt.IsEncrypted(h.Old) {
-			continue
-		}
-		var err error
-		h.New, err = encrypt.Decrypt(v.encryptionKeys(), h.Old, h.owner...)
-		if err != nil {
-			return err
-		}
-		if err := v.reencrypt(ctx, &h); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // reencryptSecrets encrypts, with the current key, each secret whose key fingerprint choose accepts. Plaintext secrets have an empty
@@ -182,7 +151,7 @@ func (v *Vault) Status(table *meta.Table) adminapi.EncryptionStatus {
 
 // ReencryptAll encrypts every secret with the key from the first line of the cluster secret, unless it already uses that key.
 func (v *Vault) ReencryptAll(ctx context.Context) error {
-	if err := v.reportFingerprints(ctx, v.cfg.Meta.Table(), v.fingerprintsToReport()); err != nil { // right after a start, Run may not have done this yet
+	if err := v.reportFingerprints(ctx, v.cfg.Meta.Table(), v.Fingerprints()); err != nil { // right after a start, Run may not have done this yet
 		return err
 	}
 	table := v.cfg.Meta.Table()
@@ -190,8 +159,6 @@ func (v *Vault) ReencryptAll(ctx context.Context) error {
 	switch {
 	case s.Key == "":
 		return adminapi.Errorf(adminapi.CodeConflict, "this node has no cluster secret (cluster.secret_file), so it cannot encrypt stored secrets")
-	case encryptionIsBeingDisabled(table):
-		return adminapi.Errorf(adminapi.CodeConflict, "peer.tls is off on a node, which means that the cluster secret is being removed, so stored secrets are not encrypted")
 	case len(s.Without) > 0:
 		return adminapi.Errorf(adminapi.CodeConflict,
 			"node %s would be unable to decrypt secrets encrypted with the key %s: add the first line of "+

@@ -23,8 +23,8 @@ import (
 //
 // A reload that drops a needed line is rejected, and the node keeps the lines that it has in memory. At a start the line is already
 // gone, and only the cluster can tell whether it is needed. The node then rejects clients but does not exit: its replicas continue
-// to protect the messages, a SIGHUP can restore the line, and an operator who has lost the line permanently can replace the
-// encrypted values through the admin address.
+// to protect the messages, a SIGHUP can restore the line, and an operator who has lost the line permanently can
+// give up the encrypted values through the admin address; see AbandonKey.
 
 // SecretCheckTimeout bounds the wait for current metadata. The process handles no other signal during a reload.
 const SecretCheckTimeout = 3 * time.Second
@@ -137,12 +137,13 @@ func (v *Vault) MissingSecret(table *meta.Table) error {
 	}
 	keys := strings.Join(reported, ", ")
 	if v.cfg.Secret == nil {
-		return fmt.Errorf("stored secrets are encrypted with the key %s, and this node has no cluster.secret_file. Set cluster.secret_file again and restart the node. "+
-			"To run without a secret, set peer.tls to auto and then to off on every node, and remove the secret only when cmq cluster "+
-			"reseal --show lists no key", keys)
+		return fmt.Errorf("stored secrets are encrypted with the key %s, and this node has no "+
+			"cluster.secret_file. Set it again and restart the node. If the secret is lost, set a new one, and run: "+
+			"cmq cluster reseal --lost %s", keys, reported[0])
 	}
-	return fmt.Errorf("stored secrets are encrypted with the key %s, whose line is missing from this node's cluster.secret_file. "+
-		"Put the line back and send a SIGHUP. An old line can be removed only after cmq cluster reseal", keys)
+	return fmt.Errorf("stored secrets are encrypted with the key %s, whose line is missing from this node's "+
+		"cluster.secret_file. Put the line back and send a SIGHUP. An old line can be removed only after cmq cluster "+
+		"reseal. If the line is lost, run: cmq cluster reseal --lost %s", keys, reported[0])
 }
 
 // logMissingSecret logs the error of MissingSecret once, after current metadata has confirmed it. It returns the value to pass as

@@ -36,9 +36,6 @@ func signingKeyIsLost(table *meta.Table) bool {
 		return false
 	}
 	fingerprint := encrypt.KeyOf(key.PrivateKey)
-	hasKey := func(n *api.Node) bool {
-		reported := table.EncryptionKeysOf(n.ID)
-		return slices.Contains(reported, fingerprint) || slices.Contains(reported, fingerprintOff) // the latter hides the node's keys
-	}
+	hasKey := func(n *api.Node) bool { return slices.Contains(table.EncryptionKeysOf(n.ID), fingerprint) }
 	return !slices.ContainsFunc(table.Nodes(), hasKey) && new(secretCounts).update(table)[fingerprint] == 1
 }

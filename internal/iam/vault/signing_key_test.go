@@ -26,7 +26,6 @@ func TestSigningKeyIsLostOnlyAfterAllOtherSecretsAreReplaced(t *testing.T) {
 		&meta.Bootstrap{Cluster: 1, Nodes: []api.Node{{ID: 1}}}, &meta.RaiseLevel{Level: api.FloorLevel}, report(encrypt.Fingerprint(key)),
 		&meta.CreateSigningKey{Key: api.SigningKey{PrivateKey: encrypt.Encrypt(key, "private", OwnerOfSigningKey()...), Certificate: "c"}},
 	))
-	require.False(t, lostAfter(report(fingerprintOff)), "the node may still have the key")
 	accessKey := api.AccessKey{ID: "k", Owner: "1", Secret: encrypt.Encrypt(key, "secret")}
 	require.False(t, lostAfter(&meta.PutKey{Key: accessKey}, report("other")), "the operator may still put the line back")
 	accessKey.Secret = "replaced"

@@ -30,8 +30,6 @@ type Config struct {
 	Leading func() bool
 	// Reachable reports whether this node is connected to a node, or is that node.
 	Reachable func(api.NodeID) bool
-	// Disabled reports whether this node is being taken off the cluster secret (peer.tls: off).
-	Disabled func() bool
 	// HasLog reports whether this node has a replica of set 0. PurgeLog makes that replica discard its old entries and snapshots.
 	HasLog   func() bool
 	PurgeLog func()
@@ -164,26 +162,14 @@ func (v *Vault) MissingKeys(table *meta.Table) (missing []string) {
 }
 
 // encryptionKey returns the key for encrypting secrets: the first key that all nodes have, or that is already in use. It returns nil
-// if secrets must stay in plaintext, because there is no cluster secret, encryption is being disabled, or some
-// node could not decrypt them yet.
+// if secrets must stay in plaintext, because there is no cluster secret, or some node could not decrypt them yet.
 func (v *Vault) encryptionKey(table *meta.Table) []byte {
-	if encryptionIsBeingDisabled(table) {
-		return nil
-	}
 	for _, key := range v.encryptionKeys() {
 		if fingerprint := encrypt.Fingerprint(key); len(v.nodesWithoutKey(table, fingerprint)) == 0 || v.secretsByKey(table)[fingerprint] > 0 {
 			return key
 		}
 	}
 	return nil
-}
-
-// fingerprintOff is reported in place of fingerprints by a node that is being taken off the cluster secret.
-const fingerprintOff = "off"
-
-// encryptionIsBeingDisabled reports whether any node has reported fingerprintOff.
-func encryptionIsBeingDisabled(table *meta.Table) bool {
-	return slices.ContainsFunc(table.Nodes(), func(o *api.Node) bool { return slices.Contains(table.EncryptionKeysOf(o.ID), fingerprintOff) })
 }
 
 // nodesWithoutKey lists the nodes that could not decrypt secrets encrypted with a key. It ignores unreachable nodes that have no

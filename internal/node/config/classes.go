@@ -77,7 +77,7 @@ var classes = map[string]class{
 
 	"peer.addr":      {scope: Local},
 	"peer.advertise": {scope: Local},
-	"peer.tls":       {scope: AtBothSites, impact: security, rank: ascending("off", "auto", "require")},
+	"peer.tls":       {scope: Local},
 	"peer.cert_file": {scope: InCluster, impact: security, inCluster: presence, rank: setIsBetter, file: ownCertificate + "; see: cmq cert"},
 	"peer.key_file":  {scope: InCluster, partOf: "peer.cert_file", file: ownKey},
 	"peer.ca_file":   {scope: InCluster, impact: security, inCluster: certificates, rank: setIsBetter, file: copyFile},

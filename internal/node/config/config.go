@@ -75,7 +75,7 @@ type Cluster struct {
 	Spread     string        `koanf:"spread" doc:"on: the cluster splits a queue that overloads its replica set over several sets, moves queues off a busy or nearly full set and to the set of their busy topic, and merges split queues when their load is low. off, or with cluster.balance off: only cmq queue move, split and merge relocate queues." oneof:"on off"`
 	MergeAfter time.Duration `koanf:"merge_after" doc:"How long the load of a split queue must stay low before its shards are merged. The minimum is 10s."`
 
-	SecretFile string `koanf:"secret_file" doc:"File with the cluster secret, with which nodes authenticate each other. It is the same on every node; cmq cluster secret creates it. The file must be readable only by the node's user, and must be outside data_dir."`
+	SecretFile string `koanf:"secret_file" doc:"File with the cluster secret, with which nodes authenticate each other. It is the same on every node; cmq cluster secret creates it. The file must be readable only by the node's user, and must be outside data_dir. Without it and peer.cert_file, the node runs alone."`
 }
 
 // Site configures the cluster as one of two linked sites.
@@ -122,7 +122,7 @@ func (t *TLS) RefusesPlaintext() bool {
 type Peers struct {
 	Listener `about:"the other nodes of the cluster"`
 
-	TLS string `koanf:"tls" doc:"When nodes that have the cluster secret use TLS with each other. require: always; nodes without TLS are refused. auto: with every node that supports it, for use while a cluster changes over to TLS. off: only if the other node starts TLS, for use while a cluster changes back to unencrypted connections. Empty: auto if the cluster was created without a secret, otherwise require." oneof:"auto require off" reload:"yes"`
+	TLS string `koanf:"tls" doc:"Has no effect, because nodes always use TLS with each other. A node refuses to start with any value but require."`
 
 	CertFile string `koanf:"cert_file" doc:"PEM file with the certificate that authenticates this node to other nodes, instead of cluster.secret_file or in addition to it. cmq cert creates one. A changed file is reloaded within a minute."`
 	KeyFile  string `koanf:"key_file" doc:"Private key of peer.cert_file."`

@@ -17,7 +17,8 @@ import (
 
 // NextStart loads the configuration as a new process would.
 func (src Sources) NextStart() (restart.Inputs, error) {
-	c, err := LoadForStart(src)
+	// DataProblems is left out, because the running node knows its peers without reading its files.
+	c, err := load(src, func(c *Config) Problems { return append(c.Validate(), c.StartProblems()...) })
 	next := c.StartInputs()
 	next.Copies = src.credentials(&c)
 	var problems Problems

@@ -10,9 +10,12 @@ import (
 	"github.com/opencmq/cmq/internal/store/datadir"
 )
 
-// LoadForStart is Load for a node that is about to start: its error also lists the problems of StartProblems.
+// LoadForStart is Load for a node that is about to start: its error also lists the problems of StartProblems and
+// DataProblems.
 func LoadForStart(src Sources) (Config, error) {
-	c, err := load(src, func(c *Config) Problems { return append(c.Validate(), c.StartProblems()...) })
+	c, err := load(src, func(c *Config) Problems {
+		return slices.Concat(c.Validate(), c.StartProblems(), c.DataProblems())
+	})
 	if err == nil && src.Warn != nil {
 		c.warnOfUndecided(src.Warn)
 	}
@@ -49,26 +52,12 @@ func (c *Config) identity() (datadir.Identity, error) {
 func (c *Config) StartProblems() Problems {
 	v := validator{c: c}
 	id, err := c.identity() // after an error, id is zero, and the node reports the cause when it claims the directory
-	v.peerCredentials()
+	v.peerTLS()
+	v.peerCredentials(&id)
 	v.clientTLS(&id)
 	if err == nil {
 		v.firstKey(&id)
 	}
 	v.privateFiles(c.secretFiles(), c.inline)
 	return v.problems
-}
-
-// HasPeerCredentials reports whether the node has a secret or a certificate with which it can prove that it belongs to
-// the cluster.
-func (c *Config) HasPeerCredentials() bool {
-	return c.Cluster.SecretFile != "" || c.Peer.CertFile != ""
-}
-
-func (v *validator) peerCredentials() {
-	c := v.c
-	hasPeers := slices.ContainsFunc(c.Cluster.Nodes, func(p Peer) bool { return p.ID != c.Node.ID })
-	if hasPeers && !c.HasPeerCredentials() {
-		v.report("cluster.secret_file", "is not set, but cluster.nodes lists other nodes; create a secret with: "+
-			"cmq cluster secret /etc/cmq/cluster.secret, and give that file to every node")
-	}
 }

@@ -14,6 +14,9 @@ import (
 
 const seeLog = "; the node's log has the cause"
 
+// ErrInstalledRefuses is an error of Config.Load: a program has replaced the running one, and would not start.
+var ErrInstalledRefuses = errors.New("the installed program refuses the configuration")
+
 func (c *Checker) check(ctx context.Context, requested bool) (problems []problem, unchecked []string) {
 	next, err := c.cfg.Load()
 	if err != nil {
@@ -24,6 +27,9 @@ func (c *Checker) check(ctx context.Context, requested bool) (problems []problem
 }
 
 func invalidConfiguration(err error) []problem {
+	if errors.Is(err, ErrInstalledRefuses) {
+		return []problem{{summary: ErrInstalledRefuses.Error() + "; run cmq server with --check-config", cause: err}}
+	}
 	summary := "the configuration is invalid"
 	var named interface{ Settings() []string }
 	if errors.As(err, &named) && len(named.Settings()) > 0 {

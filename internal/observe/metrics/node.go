@@ -46,7 +46,7 @@ type collector struct {
 	state, wrong, erasureOverdue             *prometheus.Desc
 	issuerFailing                            *prometheus.Desc
 	peerBytes, peerDrops, refused            *prometheus.Desc
-	lost, plainLinks, certificate            *prometheus.Desc
+	lost, certificate                        *prometheus.Desc
 	clientCertificate, backupAge             *prometheus.Desc
 	pushed, pushFailed, pushSubscriptions    *prometheus.Desc
 	pushGivenUp, pushUnsettled               *prometheus.Desc
@@ -142,7 +142,6 @@ func newCollector(src *Sources) *collector {
 		lost:              single("cmq_peer_connections_lost_total", "Connections to other nodes that broke."),
 		clientCertificate: single("cmq_client_certificate_days_left", "Days until the server certificate for clients expires. Absent if there is no certificate."),
 		certificate:       single("cmq_peer_certificate_days_left", "Days until this node's peer certificate expires. Absent if there is no certificate."),
-		plainLinks:        single("cmq_peer_plain_links", "Connections with other nodes, in both directions, that are not encrypted."),
 		pushSubscriptions: single("cmq_push_subscriptions", "Subscriptions that this node delivers to endpoints, because it is the leader of their replica sets."),
 		pushOpen: single("cmq_push_circuits_open",
 			"Subscriptions on this node whose endpoint is failing, so that their circuit breaker is open."),
@@ -286,7 +285,6 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		counter(c.peerDrops, k.Dropped)
 		counter(c.refused, k.Refused)
 		counter(c.lost, k.Lost)
-		gauge(c.plainLinks, float64(k.PlainLinks))
 		if cert := c.src.PeerCertificate; cert != nil {
 			gauge(c.certificate, cert.Expires().Sub(c.src.Clock.Now()).Hours()/24)
 		}

@@ -103,7 +103,6 @@ type RequestKind struct {
 // PeerStats are the counters of the connections with other nodes.
 type PeerStats struct {
 	BytesSent, BytesReceived, Dropped, Refused, Lost uint64
-	PlainLinks                                       int
 }
 
 // PushStats are the counters of deliveries to endpoints.

@@ -6,11 +6,8 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
-// The settings in Manifest.Protections by which nodes prove to each other that they belong to the cluster.
-const (
-	secretSetting      = "cluster.secret_file"
-	certificateSetting = "peer.cert_file"
-)
+// secretSetting in Manifest.Protections means that the cluster had a secret.
+const secretSetting = "cluster.secret_file"
 
 // erasureSetting in Manifest.Protections means that a new generation must have no deleted messages.
 const erasureSetting = "storage.erase_deadline"
@@ -23,14 +20,9 @@ func protections(m *Manifest, table *meta.Table) []string {
 	}
 	for _, n := range table.Nodes() {
 		fingerprints := table.EncryptionKeysOf(n.ID)
-		if len(fingerprints) > 0 && !slices.Contains(fingerprints, "off") { // "off": the node has peer.tls: off, and is giving up the secret
+		if len(fingerprints) > 0 && !slices.Contains(fingerprints, "off") { // "off": the node was giving up the secret
 			return []string{secretSetting}
 		}
 	}
 	return []string{}
-}
-
-// authenticatesPeers reports whether a cluster with these settings had a secret or certificates for its nodes.
-func authenticatesPeers(settings []string) bool {
-	return slices.Contains(settings, secretSetting) || slices.Contains(settings, certificateSetting)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/iam/secret"
+	"github.com/opencmq/cmq/internal/iam/vault"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
@@ -55,6 +56,8 @@ type Restored struct {
 	Protections []string `json:"protections"`
 
 	Credentials []Credential `json:"credentials"`
+	// SecretKeys has the fingerprints of the cluster secrets with which the stored secrets are encrypted.
+	SecretKeys []string `json:"-"`
 
 	MissingSets []api.SetID `json:"missingSets,omitempty"` // the sets that a partial generation lacks; they are empty
 	emptied     []string    // the queues and topics on those sets
@@ -140,12 +143,11 @@ func Restore(ctx context.Context, from Destination, to Target) (*Restored, error
 			to.Progress(fmt.Sprintf("replica set %d is restored (%d of %d)", m.Sets[i].ID, i+1, len(m.Sets)))
 		}
 	}
-	// Like any new cluster, the restored cluster admits only nodes with its secret or a certificate, if its first node has either.
-	// This is set for every backup, because backups of release 0.2.0 do not record whether the old cluster had certificates.
 	r.Protections = protections(m, table)
 	r.emptied = m.emptiedNames(table)
 	r.Credentials = UsableCredentials(table)
-	id.Private, id.NeedsCredentials = true, authenticatesPeers(r.Protections)
+	r.SecretKeys = vault.New(vault.Config{}).MissingKeys(table)
+	id.Private = true
 	id.Unaudited = []datadir.OfflineAction{{
 		Action: "RestoreBackup", On: fmt.Sprintf("backup of cluster %s begun at %s, on node %d", m.Cluster, m.Began.UTC().Format(time.RFC3339), to.Node),
 	}}

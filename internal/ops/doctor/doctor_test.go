@@ -501,11 +501,6 @@ func TestFindingsOfARunningNode(t *testing.T) {
 		"descriptors used": {"", "", func(s *adminapi.State, _ *adminapi.Set) { s.Process.Descriptors = 900 }, Error, "900 of 1000", "cannot accept connections"},
 		"descriptors few":  {"", "", func(s *adminapi.State, _ *adminapi.Set) { s.Process.Need = 2000 }, Warning, "up to 2000 file descriptors, but its limit is 1000", ""},
 		"disk unknown":     {"", "", func(s *adminapi.State, _ *adminapi.Set) { s.Disk = adminapi.Disk{Error: "no such file"} }, Error, "no such file", "would not notice"},
-		"no secret":        {"", "", func(s *adminapi.State, _ *adminapi.Set) { s.Peers = &adminapi.Peers{Open: true} }, Warning, "the cluster has no secret", "read and change access keys"},
-		"changing over": {"", "", func(s *adminapi.State, _ *adminapi.Set) {
-			s.Peers = &adminapi.Peers{TLS: "auto", Open: true, Plain: []adminapi.PlainLinks{{Node: 3, Links: 6}}}
-		}, Warning, "connections with node 3 are not encrypted", "read and change access keys"},
-		"not required yet": {"", "", func(s *adminapi.State, _ *adminapi.Set) { s.Peers = &adminapi.Peers{TLS: "auto", Open: true} }, Warning, "peer.tls is auto, though", "read and change access keys"},
 		"certificate ends": {"", "", func(s *adminapi.State, _ *adminapi.Set) {
 			s.Peers = &adminapi.Peers{TLS: "require", Expires: new(s.Now.Add(10 * 24 * time.Hour))}
 		}, Warning, "TLS certificate for other nodes expires", "reject its connections"},

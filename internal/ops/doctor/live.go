@@ -139,7 +139,7 @@ func certificateExpiresSoon(begins, expires *time.Time, now time.Time) bool {
 	return expires != nil && alarm.CertificateExpiresSoon(*cmp.Or(begins, new(time.Time)), *expires, now)
 }
 
-// judgePeers reports a certificate for other nodes that expires soon, and a peer address at which other machines need no proof of membership.
+// judgePeers reports a certificate for other nodes that expires soon.
 func judgePeers(node string, now time.Time, p *adminapi.Peers) (list []Finding) {
 	if p == nil {
 		return nil
@@ -148,10 +148,6 @@ func judgePeers(node string, now time.Time, p *adminapi.Peers) (list []Finding) 
 		list = append(list, Finding{Warning, node, fmt.Sprintf("the node's TLS certificate for other nodes expires at %s UTC", p.Expires.UTC().Format(time.DateTime)),
 			"After that time, other nodes reject its connections, unless all nodes also have the cluster secret.",
 			"Replace the files peer.cert_file and peer.key_file; the node loads them within a minute."})
-	}
-	if p.Open {
-		what, do := openPeers(p)
-		list = append(list, Finding{Warning, node, what, "Any program that can reach the node's peer address can read and change access keys and messages.", do})
 	}
 	return list
 }

@@ -20,7 +20,7 @@ func unprotected(nodes []*nodeStatus) []Finding {
 			states = append(states, &a.state)
 		}
 	}
-	return slices.Concat(judgeUpgrade(states), judgeReplicationFactor(states), judgeZones(states), judgeAdmission(states),
+	return slices.Concat(judgeUpgrade(states), judgeReplicationFactor(states), judgeZones(states),
 		noticeSaturatedLinks(states), noticeMemory(states), judgeOpenRules(states), noticeOptionalTLS(states),
 		noticeWeakKey(states))
 }
@@ -137,41 +137,4 @@ func votersOfSets(states []*adminapi.State) map[api.SetID][]api.NodeID {
 		}
 	}
 	return voters
-}
-
-// judgeAdmission reports nodes that accept unauthenticated nodes at a loopback address. At any other address, judgePeers gives a
-// warning instead. A single node without a secret is not reported, because that is the default for a server on one machine.
-func judgeAdmission(states []*adminapi.State) (list []Finding) {
-	for _, s := range states {
-		p := s.Peers
-		if p == nil || p.Open || p.TLS == "require" || p.TLS == "" && len(s.Nodes) <= 1 {
-			continue
-		}
-		what, do := openPeers(p)
-		list = append(list, Finding{Notice, fmt.Sprintf("node %d", s.Node), what,
-			"Any program on the node's machine can join the cluster through the peer address, and read and change access keys and messages.", do})
-	}
-	return mergeFindings(list)
-}
-
-// openPeers explains why a node accepts other nodes without proof that they belong to the cluster, and what to do.
-func openPeers(p *adminapi.Peers) (what, do string) {
-	const accepts = "the node accepts nodes without the cluster's secret: "
-	switch {
-	case p.TLS == "":
-		return "the cluster has no secret, so it accepts any node",
-			"Create a secret with cmq cluster secret, and give it to every node as cluster.secret_file: docs/operate/security.md. Until then, allow only the nodes to reach the peer address."
-	case p.TLS == "off":
-		return accepts + "peer.tls is off", "Set peer.tls to auto on every node, and then to require. Send each node a SIGHUP after each change."
-	case len(p.Plain) > 0:
-		var nodes []api.NodeID
-		for _, l := range p.Plain {
-			nodes = append(nodes, l.Node)
-		}
-		return accepts + fmt.Sprintf("connections with node %s are not encrypted", api.JoinIDs(nodes)),
-			"Install this version and the cluster secret (cluster.secret_file) on each node, one node at a time. " +
-				"When all nodes report that their connections are encrypted, set peer.tls to require."
-	}
-	return accepts + "peer.tls is " + p.TLS + ", though all connections with other nodes are encrypted",
-		"When cmq cluster status shows no unencrypted connections, set peer.tls to require on each node and send it a SIGHUP."
 }

@@ -3,7 +3,6 @@ package doctor
 import (
 	"regexp"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -17,12 +16,6 @@ func TestMissingProtectionsAreListed(t *testing.T) {
 			for i, name := range names {
 				s.Nodes = append(s.Nodes, adminapi.Node{ID: api.NodeID(i + 1), Zone: name})
 			}
-		}
-	}
-	peers := func(tls string, nodes int) func(*adminapi.State) {
-		return func(s *adminapi.State) {
-			zones(make([]string, nodes)...)(s)
-			s.Peers = &adminapi.Peers{TLS: tls}
 		}
 	}
 	upgrade := func(waits ...string) func(*adminapi.State) {
@@ -46,12 +39,6 @@ func TestMissingProtectionsAreListed(t *testing.T) {
 		"two zones":                    {zones("a", "b", "a"), "2 of 3 replicas are in zone a", "lose their majority", "at least three zones"},
 		"one zone":                     {zones("a", "a", "a"), "3 of 3 replicas are in zone a", "lose their majority", "at least three zones"},
 		"the third zone is not in use": {zones("a", "b", "b", "c"), "2 of 3 replicas are in zone b", "lose their majority", "cmq cluster plan"},
-
-		"the secret is required":      {change: peers("require", 3)},
-		"a single node has no secret": {change: peers("", 1)},
-		"a cluster has no secret":     {peers("", 3), "no secret, so it accepts any node", "can join", "cmq cluster secret"},
-		"the secret is optional":      {peers("auto", 1), "accepts nodes without the cluster's secret", "can join", "peer.tls to require"},
-		"the secret is not used":      {peers("off", 3), "peer.tls is off", "can join", "to auto"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := healthyState()
@@ -66,15 +53,6 @@ func TestMissingProtectionsAreListed(t *testing.T) {
 			require.Contains(t, list[0].Do, row.do)
 		})
 	}
-}
-
-func TestExpiringCertificateDoesNotHideAnOpenPeerAddress(t *testing.T) {
-	s := healthyState()
-	s.Peers = &adminapi.Peers{TLS: "auto", Open: true, Expires: new(s.Now.Add(time.Hour))}
-	list := Judge(Health{}, Health{}, s)
-	require.Len(t, list, 2)
-	require.Contains(t, list[1].What, "accepts nodes without the cluster's secret")
-	require.Empty(t, unprotected([]*nodeStatus{{state: *s}}), "it is a finding already")
 }
 
 func TestRefusedSecretFileIsAFinding(t *testing.T) {

@@ -63,6 +63,9 @@ func (p *Plan) probe(ctx context.Context, cfg transport.Config, n *api.Node) err
 	id := &p.nodes[0].Identity
 	old := datadir.ClusterID(id.Cluster)
 	question := bootstrap.Encode(&bootstrap.Request{From: bootstrap.Node{ID: id.Node, Name: id.Cluster}})
+	if cfg.Auth == nil {
+		return probeWithoutCredentials(ctx, cfg, n)
+	}
 	dial, connected := cfg.Dial, false
 	cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, network, addr)
@@ -70,17 +73,15 @@ func (p *Plan) probe(ctx context.Context, cfg transport.Config, n *api.Node) err
 		return conn, err
 	}
 	text, err := transport.Ask(ctx, cfg, n.ID, n.Peer, old, question)
-	var refused *transport.RefusedError
-	if errors.As(err, &refused) && refused.Reason() == transport.RefusedUnknownKind && uint64(id.Stamp) == old {
-		return p.stillRunningError(n) // a node that runs 0.1.0 does not know the question, but has its data
-	}
 	var unproven *transport.AuthError
 	switch {
 	case err == nil:
 	case errors.As(err, &unproven) && !errors.Is(err, peerauth.ErrSilent), errors.Is(err, peerauth.ErrInterrupted):
 		return fmt.Errorf("cannot check whether node %d is lost: %w", n.ID, err)
-	case cfg.Auth == nil && ctx.Err() == nil && peerauth.Closed(err):
-		return fmt.Errorf("cannot check whether node %d is lost: a program at %s closes the connection without an answer, and may be a running node that requires authentication. Pass the cluster secret (--secret-file) or the node's configuration file (--config)", n.ID, n.Peer)
+	case errors.Is(err, peerauth.ErrSilent) && id.MayLackCredentials(n.ID):
+		return fmt.Errorf("cannot check whether node %d is lost: a program at %s closes the connection without an "+
+			"answer, and may be a running node of an older release without a secret. If its data is lost, stop the "+
+			"program or block the address, and repeat the command", n.ID, n.Peer)
 	case !connected && errors.Is(err, syscall.ECONNREFUSED):
 		return nil
 	case !connected:
@@ -105,6 +106,21 @@ func (p *Plan) probe(ctx context.Context, cfg transport.Config, n *api.Node) err
 		return p.stillRunningError(n)
 	}
 	return nil
+}
+
+// probeWithoutCredentials can only find out whether a program listens at the node's address.
+func probeWithoutCredentials(ctx context.Context, cfg transport.Config, n *api.Node) error {
+	conn, err := cfg.Dial(ctx, "tcp", n.Peer)
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return nil
+	case err != nil:
+		return errSilent
+	}
+	conn.Close()
+	return fmt.Errorf("cannot check whether node %d is lost: a program listens at %s, and may be a running node. "+
+		"Pass the cluster secret (--secret-file) or the node's configuration file (--config). If the cluster has no "+
+		"secret, stop that program", n.ID, n.Peer)
 }
 
 func (p *Plan) stillRunningError(n *api.Node) error {

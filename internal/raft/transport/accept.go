@@ -91,9 +91,6 @@ func (t *Transport) handleConn(conn net.Conn, handshakeDone func()) {
 		}
 		return
 	}
-	if w.conn.(*deadlineConn).encrypted() {
-		t.noteTLS(h.from)
-	}
 	err = t.serve(w, h)
 	if isProtocolError(err) {
 		t.counters.Damaged.Add(1)
@@ -131,11 +128,8 @@ func (t *Transport) register(h hello, conn *deadlineConn) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	switch { // the peers or the TLS mode may have changed since the hello was checked
-	case t.peers[h.from] == nil && !h.kind.carriesCalls():
+	if t.peers[h.from] == nil && !h.kind.carriesCalls() { // the peers may have changed since the hello was checked
 		return errRemoved
-	case t.refusesPlain() && !conn.encrypted():
-		return errPlain
 	}
 	key := incomingKey{h.from, h.kind}
 	if old := t.accepted[key]; old != nil {

@@ -53,23 +53,22 @@ func (a *authority) read(id api.NodeID) *peerauth.Certificate {
 
 // certified configures a node to authenticate only by certificate.
 func (a *authority) certified(c *transport.Config) {
-	c.Auth, c.Mode = peerauth.New(nil, a.read(c.Node)), transport.Require
+	c.Auth = peerauth.New(nil, a.read(c.Node))
 }
 
 func TestCertificates(t *testing.T) {
 	ca := newAuthority(t)
-	a, b, _, _ := pair(t, ca.certified)
+	a, _, _, _ := pair(t, ca.certified)
 	got, err := ask(t.Context(), a, 2, []byte("hello"))
 	require.NoError(t, err)
 	require.Equal(t, "hello", string(got))
-	require.Empty(t, b.PlainLinks())
 }
 
 // A cluster migrates from a secret to certificates node by node, through nodes that have both.
 func TestFromSecretToCertificates(t *testing.T) {
 	ca := newAuthority(t)
 	both := func(c *transport.Config) {
-		c.Auth, c.Mode = peerauth.New(ring{"s"}, ca.read(c.Node)), transport.Require
+		c.Auth = peerauth.New(ring{"s"}, ca.read(c.Node))
 	}
 	for _, step := range [][2]func(*transport.Config){{withSecret("s"), both}, {both, both}, {both, ca.certified}} {
 		pair(t, func(c *transport.Config) { step[c.Node-1](c) })
@@ -157,7 +156,7 @@ func TestExpiredCertificateBesideASecret(t *testing.T) {
 		}
 		own, err := peerauth.ReadCertificate(ca.files(name, lasts), name)
 		require.NoError(t, err)
-		c.Auth, c.Mode = peerauth.New(ring{"s"}, own), transport.Require
+		c.Auth = peerauth.New(ring{"s"}, own)
 	})
 }
 

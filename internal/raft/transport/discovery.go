@@ -10,9 +10,8 @@ import (
 // A node that belongs to no cluster yet discovers the state of other nodes, for the bootstrap. Each question uses its own
 // connection: a hello of the kind discovery, a welcome, one request and one reply.
 
-// Ask sends a discovery question to the node that is expected at addr. cluster is the stamp that release 0.1.0 derives from the
-// cluster's name. A node of that release refuses the question, and its refusal shows whether it has that stamp. The error is a
-// connection error, a *RefusedError or an *AuthError.
+// Ask sends a discovery question to the node that is expected at addr. cluster is the stamp for the hello. The
+// error is a connection error, a *RefusedError or an *AuthError.
 func (t *Transport) Ask(ctx context.Context, to api.NodeID, addr string, cluster uint64, question []byte) (answer []byte, err error) {
 	err = t.dial(ctx, t.cfg.Dial, to, addr, func(w *wire) error {
 		if _, err := w.sendHello(hello{version: helloVersion, kind: discovery, cluster: cluster, from: t.cfg.Node, to: to}); err != nil {
@@ -32,10 +31,9 @@ func (t *Transport) Ask(ctx context.Context, to api.NodeID, addr string, cluster
 	return answer, err
 }
 
-// Ask is like Transport.Ask, for a program that is not a node. It uses only Node, Dial, Auth, Mode and the timeouts from cfg.
+// Ask is like Transport.Ask, for a program that is not a node. It uses only Node, Dial, Auth and the timeouts from cfg.
 func Ask(ctx context.Context, cfg Config, to api.NodeID, addr string, cluster uint64, question []byte) ([]byte, error) {
 	t := &Transport{cfg: cfg.withDefaults()}
-	t.mode.Store(int32(cfg.Mode))
 	return t.Ask(ctx, to, addr, cluster, question)
 }
 

@@ -1,9 +1,9 @@
 package transport_test
 
 import (
-	"bytes"
 	"context"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,7 +12,11 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/transport"
+	"github.com/opencmq/cmq/internal/raft/transport/stall"
 )
+
+// stallBytes is the size of the request "stall". No other write is as large, and TLS hides all but the size.
+const stallBytes = stall.ProbeBytes + 1000
 
 // stalledConn is a connection that stalls when it is to write the request "stall", as one whose send buffer is full.
 type stalledConn struct {
@@ -24,7 +28,7 @@ type stalledConn struct {
 }
 
 func (c *stalledConn) Write(b []byte) (int, error) {
-	if bytes.Contains(b, []byte("stall")) {
+	if len(b) >= stallBytes {
 		c.stalled <- c
 		<-c.resume
 	}
@@ -48,7 +52,7 @@ type payloads struct {
 }
 
 func (h payloads) Call(_ api.NodeID, p []byte, _ time.Time, reply func([]byte, error) bool) api.Pending {
-	h.got <- string(p)
+	h.got <- strings.TrimSpace(string(p))
 	reply(nil, nil)
 	return api.Answered{}
 }
@@ -76,7 +80,7 @@ func stalledPair(t *testing.T) (a *transport.Transport, conn *stalledConn, got <
 		return err == nil
 	}, testTimeout, time.Millisecond)
 	<-served
-	startExpiring(a, "stall")
+	startExpiring(a, "stall"+strings.Repeat(" ", stallBytes))
 	return a, <-stalled, served
 }
 

@@ -50,7 +50,8 @@ const (
 // singleNode starts node 1. The test acts as its only peer, node 2.
 func singleNode(t *testing.T, change func(*transport.Config)) (*transport.Transport, *recorder, *logs) {
 	h, l := newRecorder(), &logs{}
-	cfg := transport.Config{Node: 1, Cluster: cluster, Listener: listen(t, "127.0.0.1:0"), Handler: h,
+	cfg := transport.Config{Auth: testAuth(), Node: 1, Cluster: cluster,
+		Listener: listen(t, "127.0.0.1:0"), Handler: h,
 		Peers: map[api.NodeID][]string{1: {"unused:1"}, 2: {"127.0.0.1:1"}}, Logger: slog.New(slog.NewTextHandler(l, nil))}
 	if change != nil {
 		change(&cfg)
@@ -62,10 +63,9 @@ func singleNode(t *testing.T, change func(*transport.Config)) (*transport.Transp
 
 // talk sends bytes on a new connection and returns all that comes back until the other side closes.
 func talk(t *testing.T, tr *transport.Transport, say []byte) []byte {
-	conn, err := net.Dial("tcp", tr.Addr().String())
-	require.NoError(t, err)
+	conn := dialAsMember(t, tr)
 	defer conn.Close()
-	_, err = conn.Write(say)
+	_, err := conn.Write(say)
 	require.NoError(t, err)
 	require.NoError(t, conn.SetReadDeadline(time.Now().Add(testTimeout)))
 	got, err := io.ReadAll(conn)
@@ -120,7 +120,8 @@ func TestInvalidHellosAreRefused(t *testing.T) {
 func TestDiallerLearnsWhyItIsRefused(t *testing.T) {
 	tr, _, _ := singleNode(t, nil)
 	h, l := newRecorder(), &logs{}
-	other := transport.New(transport.Config{Node: 2, Cluster: cluster + 1, Listener: listen(t, "127.0.0.1:0"), Handler: h,
+	other := transport.New(transport.Config{Auth: testAuth(), Node: 2, Cluster: cluster + 1,
+		Listener: listen(t, "127.0.0.1:0"), Handler: h,
 		Peers: map[api.NodeID][]string{1: {tr.Addr().String()}}, Logger: slog.New(slog.NewTextHandler(l, nil))})
 	defer other.Close()
 	const reason = "this node belongs to cluster 0000000000c0ffee"
@@ -198,10 +199,9 @@ func rawHeartbeat(to, from, term uint64) []byte {
 
 func TestRawMessageArrives(t *testing.T) {
 	tr, h, _ := singleNode(t, nil)
-	conn, err := net.Dial("tcp", tr.Addr().String())
-	require.NoError(t, err)
+	conn := dialAsMember(t, tr)
 	defer conn.Close()
-	_, err = conn.Write(append(rawHello(1, 0, cluster, 2, 1), rawFrame(typeMessage, 5, rawHeartbeat(1, 2, 6))...))
+	_, err := conn.Write(append(rawHello(1, 0, cluster, 2, 1), rawFrame(typeMessage, 5, rawHeartbeat(1, 2, 6))...))
 	require.NoError(t, err)
 	got := next(t, h)
 	require.EqualValues(t, 2, got.from)
@@ -212,9 +212,8 @@ func TestRawMessageArrives(t *testing.T) {
 func TestNewConnectionReplacesTheOld(t *testing.T) {
 	tr, _, _ := singleNode(t, nil)
 	dial := func() net.Conn {
-		conn, err := net.Dial("tcp", tr.Addr().String())
-		require.NoError(t, err)
-		_, err = conn.Write(rawHello(1, 0, cluster, 2, 1))
+		conn := dialAsMember(t, tr)
+		_, err := conn.Write(rawHello(1, 0, cluster, 2, 1))
 		require.NoError(t, err)
 		var welcome [12 + 4]byte // with the level
 		_, err = io.ReadFull(conn, welcome[:])

@@ -176,12 +176,6 @@ func (l *link) handshake(w *wire) error {
 		return err
 	}
 	l.roundTrip.Store(int64(time.Since(sent)))
-	switch {
-	case w.conn.(*deadlineConn).encrypted():
-		l.t.noteTLS(l.to)
-	case self.TLS && l.t.cfg.Auth != nil && Mode(l.t.mode.Load()) != Off:
-		return errCanTLS
-	}
 	if l.kind.carriesCalls() {
 		l.prepareForCalls(w)
 	}
@@ -197,12 +191,6 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 	defer l.setConn(nil)
 	defer l.setDraining(false)
 	l.t.counters.Connects.Add(1)
-	if l.t.cfg.Auth == nil && !l.t.connectedWithoutAuth.Swap(true) && l.t.cfg.OnTLSChange != nil {
-		l.t.cfg.OnTLSChange()
-	}
-	if l.t.refusesPlain() { // the mode may have changed since the dial
-		l.dropPlain()
-	}
 	l.t.log.Log(ctx, l.level(slog.LevelInfo), "peer connected", "peer", uint64(l.to), "kind", l.kind.String(), "addr", l.addr)
 	if l.kind == control && !l.up {
 		l.up = true

@@ -16,7 +16,6 @@ type NodeInfo struct {
 	Addr        string // where other nodes reach it
 	Level       uint16 // the highest feature level that the node supports; JoinCluster fills it in
 	Version     string // the version of its program
-	TLS         bool   // the node has credentials and wants to authenticate its peers
 }
 
 // Tags of the NodeInfo fields. Each field is encoded as a tag byte, a length byte and the value. Unknown tags are skipped.
@@ -27,8 +26,8 @@ const (
 	tagAddr        = 4 // text
 	tagLevel       = 5 // u16
 	tagVersion     = 6 // text
-	tagTLS         = 7 // u8: 1
-	tagClock       = 8 // i64; no field of NodeInfo, but a reading of the acceptor's clock in the welcome of a call connection
+	// 7 said that a node on a plaintext connection could use TLS. Releases before 0.10 still send it.
+	tagClock = 8 // i64; no field of NodeInfo, but a reading of the acceptor's clock in the welcome of a call connection
 )
 
 // level returns the highest feature level that the node supports.
@@ -62,9 +61,6 @@ func (s *NodeInfo) append(b []byte) []byte {
 		value(tagLevel, binary.LittleEndian.AppendUint16(nil, s.Level))
 	}
 	value(tagVersion, []byte(s.Version))
-	if s.TLS {
-		value(tagTLS, []byte{1})
-	}
 	return b
 }
 
@@ -80,8 +76,6 @@ func parseNodeInfo(b []byte) (s NodeInfo, err error) {
 			s.Version = string(v)
 		case tag == tagLevel && len(v) == 2:
 			s.Level = binary.LittleEndian.Uint16(v)
-		case tag == tagTLS && len(v) == 1:
-			s.TLS = v[0] == 1
 		case tag == tagCluster && len(v) == 8:
 			s.Cluster = binary.LittleEndian.Uint64(v)
 		case tag == tagDirectory && len(v) == 8:

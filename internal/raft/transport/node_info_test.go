@@ -3,7 +3,6 @@ package transport_test
 import (
 	"encoding/binary"
 	"log/slog"
-	"net"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -60,9 +59,8 @@ func TestClusterIsIdentifiedByItsID(t *testing.T) {
 
 func TestSecondProcessOfANodeIsRefused(t *testing.T) {
 	tr, _, _ := singleNode(t, func(c *transport.Config) { c.Self = transport.NodeInfo{Cluster: 5} })
-	first, err := net.Dial("tcp", tr.Addr().String())
-	require.NoError(t, err)
-	_, err = first.Write(rawHelloWithInfo(0, 5, 1))
+	first := dialAsMember(t, tr)
+	_, err := first.Write(rawHelloWithInfo(0, 5, 1))
 	require.NoError(t, err)
 	awaitPeerInfo(t, tr, 2)
 	got := talk(t, tr, rawHelloWithInfo(0, 5, 2))
@@ -79,7 +77,8 @@ func TestNodesWithoutAClusterAskEachOther(t *testing.T) {
 		c.Cluster = 0
 		c.OnDiscovery = func(q []byte) []byte { return append([]byte("you asked: "), q...) }
 	})
-	other := transport.New(transport.Config{Node: 2, Listener: listen(t, "127.0.0.1:0"), Handler: h, Logger: slog.New(slog.DiscardHandler)})
+	other := transport.New(transport.Config{Auth: testAuth(), Node: 2,
+		Listener: listen(t, "127.0.0.1:0"), Handler: h, Logger: slog.New(slog.DiscardHandler)})
 	defer other.Close()
 	answer, err := other.Ask(t.Context(), 1, tr.Addr().String(), cluster, []byte("who?"))
 	require.NoError(t, err)
@@ -93,7 +92,8 @@ func TestNodesWithoutAClusterAskEachOther(t *testing.T) {
 	require.Eventually(t, func() bool { return log.count("does not belong to a cluster yet") == 1 }, testTimeout, time.Millisecond)
 	require.Equal(t, 1, log.count("level=INFO msg=\"peer connection refused\""), "every cluster begins so")
 	said := &logs{}
-	member := transport.New(transport.Config{Node: 2, Cluster: cluster, Listener: listen(t, "127.0.0.1:0"), Handler: h,
+	member := transport.New(transport.Config{Auth: testAuth(), Node: 2, Cluster: cluster,
+		Listener: listen(t, "127.0.0.1:0"), Handler: h,
 		Peers: map[api.NodeID][]string{1: {tr.Addr().String()}}, Logger: slog.New(slog.NewTextHandler(said, nil))})
 	defer member.Close()
 	require.Eventually(t, func() bool { return said.count("cannot connect to peer; retrying") > 0 }, testTimeout, time.Millisecond)
@@ -113,7 +113,8 @@ func TestProgramsThatDoNotKnowTheLevelAreRefused(t *testing.T) {
 		var stopped atomic.Bool
 		said := &logs{}
 		old := transport.New(transport.Config{
-			Node: 2, Cluster: cluster, Self: transport.NodeInfo{Level: api.Level8}, Listener: listen(t, "127.0.0.1:0"), Handler: h,
+			Auth: testAuth(), Node: 2, Cluster: cluster, Self: transport.NodeInfo{Level: api.Level8},
+			Listener: listen(t, "127.0.0.1:0"), Handler: h,
 			Peers: map[api.NodeID][]string{1: {tr.Addr().String()}}, TooOld: func(error) { stopped.Store(true) },
 			Logger: slog.New(slog.NewTextHandler(said, nil)),
 		})

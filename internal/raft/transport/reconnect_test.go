@@ -1,7 +1,6 @@
 package transport_test
 
 import (
-	"bytes"
 	"context"
 	"net"
 	"sync/atomic"
@@ -16,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/raft/transport"
+	"github.com/opencmq/cmq/internal/raft/transport/stall"
 	"github.com/opencmq/cmq/test/support/memnet"
 )
 
@@ -30,8 +30,8 @@ type flaky struct {
 type flakyConn struct {
 	net.Conn
 	n           *flaky
-	known       bool
-	control     bool
+	probed      bool   // it has written a probe, as all connections but control connections do at their start
+	delayed     []byte // what a control connection has written during the partition
 	lostForEver atomic.Bool
 }
 
@@ -48,17 +48,20 @@ func (n *flaky) dial(ctx context.Context, network, addr string) (net.Conn, error
 }
 
 func (c *flakyConn) Write(b []byte) (int, error) {
-	if !c.known { // the first frame says what the connection is for
-		c.known = true
-		c.control = b[bytes.Index(b, []byte("cmqpeer\x00"))+10] == 0
-	}
-	if c.n.cut.Load() && !c.control {
+	c.probed = c.probed || len(b) >= stall.ProbeBytes
+	if c.n.cut.Load() && c.probed {
 		c.lostForEver.Store(true)
 	}
-	if c.n.cut.Load() || c.lostForEver.Load() {
+	if c.lostForEver.Load() {
 		return len(b), nil
 	}
-	return c.Conn.Write(b)
+	c.delayed = append(c.delayed, b...)
+	if c.n.cut.Load() {
+		return len(b), nil
+	}
+	_, err := c.Conn.Write(c.delayed)
+	c.delayed = nil
+	return len(b), err
 }
 
 // flakyPair has node 1 dial into a flaky network.
@@ -74,6 +77,7 @@ func flakyPair(t *testing.T, handshake time.Duration) (n *flaky, a, b *transport
 			c.Dial = n.dial
 		}
 	})
+	synctest.Wait() // for the handshakes of the other connections
 	return n, a, b, hb
 }
 
@@ -146,7 +150,7 @@ func TestIncomingConnectionTriggersRedial(t *testing.T) {
 	})
 }
 
-// distantPair connects two nodes with TLS. As in a node, each aborts its calls while the other is silent. impair affects
+// distantPair connects two nodes. As in a node, each aborts its calls while the other is silent. impair affects
 // both directions.
 func distantPair(t *testing.T, dials *atomic.Int64, options ...func(*transport.Config)) (
 	a, b *transport.Transport, impair func(memnet.Link) (heal func()),
@@ -158,7 +162,6 @@ func distantPair(t *testing.T, dials *atomic.Int64, options ...func(*transport.C
 	lb, err := hosts[1].Listen("b")
 	require.NoError(t, err)
 	a, b, _, _ = pairOn(t, la, lb, func(c *transport.Config) {
-		withSecret("secret")(c)
 		for _, option := range options {
 			option(c)
 		}

@@ -12,7 +12,6 @@ const (
 	refusedRemoved
 	refusedLeftBehind
 	refusedNoCluster
-	RefusedUnknownKind // the node's release does not have this kind of connection
 )
 
 // Reason decodes the refusal. A node refuses before a feature level is agreed, so all releases use the format of the
@@ -27,8 +26,6 @@ func (e *RefusedError) Reason() RefusalReason {
 		return refusedLeftBehind
 	case strings.HasSuffix(e.Why, errNoCluster.Error()):
 		return refusedNoCluster
-	case strings.Contains(e.Why, "unknown kind of connection"):
-		return RefusedUnknownKind
 	}
 	return refusedOtherwise
 }

@@ -9,7 +9,6 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"io"
 	"log/slog"
 	"math/big"
@@ -25,7 +24,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/transport"
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
-	"github.com/opencmq/cmq/test/support/loopback"
 )
 
 // ring holds one or more cluster secrets.
@@ -40,9 +38,22 @@ func (r ring) Keys(use string) (keys [][]byte) {
 	return keys
 }
 
-// withSecret gives a node the secret and makes it require TLS.
+// testAuth has the secret of the nodes that are given no other.
+func testAuth() *peerauth.Authenticator { return peerauth.New(ring{"secret"}, nil) }
+
+// dialAsMember opens a connection and authenticates it. The test continues with the hello.
+func dialAsMember(t *testing.T, tr *transport.Transport) net.Conn {
+	conn, err := net.Dial("tcp", tr.Addr().String())
+	require.NoError(t, err)
+	t.Cleanup(func() { conn.Close() })
+	proven, err := testAuth().Dial(t.Context(), conn)
+	require.NoError(t, err)
+	return proven
+}
+
+// withSecret gives a node the secret.
 func withSecret(secret ...string) func(*transport.Config) {
-	return func(c *transport.Config) { c.Auth, c.Mode = peerauth.New(ring(secret), nil), transport.Require }
+	return func(c *transport.Config) { c.Auth = peerauth.New(ring(secret), nil) }
 }
 
 func TestTLSConnections(t *testing.T) {
@@ -56,8 +67,6 @@ func TestTLSConnections(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(data, reply))
 	}
-	require.Empty(t, a.PlainLinks())
-	require.Empty(t, b.PlainLinks())
 }
 
 // The test follows each step of the manual's secret rotation, on one node before the other.
@@ -197,69 +206,6 @@ func selfSigned(t *testing.T) *tls.Config {
 	der, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
 	require.NoError(t, err)
 	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, NextProtos: []string{"secret/1"}}
-}
-
-// TestChangeToTLS goes from a node without the secret to one with it, and back.
-func TestChangeToTLS(t *testing.T) {
-	la, lb := listen(t, loopback.Host()+":0"), listen(t, loopback.Host()+":0")
-	peers := map[api.NodeID][]string{1: {la.Addr().String()}, 2: {lb.Addr().String()}}
-	start := func(id api.NodeID, l net.Listener, secret bool, mode transport.Mode, known ...api.NodeID) (*transport.Transport, *recorder, *logs) {
-		h, log := newRecorder(), &logs{}
-		cfg := transport.Config{Node: id, Cluster: cluster, Listener: l, Peers: peers, Handler: h, Logger: slog.New(slog.NewTextHandler(log, nil)), TLSPeers: known}
-		if secret {
-			cfg.Auth, cfg.Mode, cfg.Self.TLS = peerauth.New(ring{"secret"}, nil), mode, true
-		}
-		tr := transport.New(cfg)
-		t.Cleanup(tr.Close)
-		return tr, h, log
-	}
-	again := func(tr *transport.Transport) net.Listener {
-		addr := tr.Addr().String()
-		tr.Close()
-		return listen(t, addr)
-	}
-	links := func(tr *transport.Transport, id api.NodeID, plain int) {
-		t.Helper()
-		require.Eventually(t, func() bool { return tr.Connected(id) && tr.PlainLinks()[id] == plain }, testTimeout, time.Millisecond)
-	}
-	a, _, _ := start(1, la, true, transport.Auto)
-	b, _, _ := start(2, lb, false, transport.Auto)
-	links(a, 2, 6)
-	links(b, 1, 6)
-	require.Empty(t, a.TLSPeers())
-
-	b, _, _ = start(2, again(b), true, transport.Auto)
-	links(a, 2, 0)
-	links(b, 1, 0)
-	a.SetTLSMode(transport.Require)
-	b.SetTLSMode(transport.Require)
-	require.Equal(t, []api.NodeID{2}, a.TLSPeers())
-
-	// A peer that has used TLS is never dialled in plaintext, unless the operator turns TLS off.
-	a, _, log := start(1, again(a), true, transport.Auto, 2)
-	b, _, _ = start(2, again(b), false, transport.Auto)
-	require.Eventually(t, func() bool { return log.count("it used TLS before") > 0 }, testTimeout, time.Millisecond)
-	require.False(t, a.Connected(2))
-	a.SetTLSMode(transport.Off)
-	links(a, 2, 6)
-	a.SetTLSMode(transport.Require)
-	require.Eventually(t, func() bool { return len(a.PlainLinks()) == 0 && !b.Connected(1) }, testTimeout, time.Millisecond)
-}
-
-// An attacker who can delay packets must not be able to turn encryption off.
-func TestTimeoutDoesNotDowngradeToPlaintext(t *testing.T) {
-	silent := listen(t, "127.0.0.1:0")
-	defer silent.Close()
-	dialled := 0
-	cfg := transport.Config{Node: 2, HandshakeTimeout: 50 * time.Millisecond, Auth: peerauth.New(ring{"secret"}, nil), Logger: slog.New(slog.DiscardHandler),
-		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			dialled++
-			return new(net.Dialer).DialContext(ctx, network, addr)
-		}}
-	_, err := transport.Ask(t.Context(), cfg, 1, silent.Addr().String(), cluster, nil)
-	require.Error(t, err)
-	require.False(t, errors.Is(err, peerauth.ErrSilent))
-	require.Equal(t, 1, dialled)
 }
 
 func TestInterruptedHandshakeIsNoAuthFailure(t *testing.T) {

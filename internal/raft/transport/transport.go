@@ -63,14 +63,8 @@ type Config struct {
 	Peers       map[api.NodeID][]string // possible addresses of each peer, as "host:port"; an entry for Node is ignored
 	Handler     Handler
 
-	// Auth authenticates both ends of a connection as members of the cluster. If it is nil, connections are plaintext and
-	// unauthenticated.
-	Auth     *peerauth.Authenticator
-	Mode     Mode         // see SetTLSMode; ignored without Auth
-	TLSPeers []api.NodeID // nodes that have used TLS before
-	// OnTLSChange is called when the result of Transport.TLSPeers or ConnectedWithoutAuth has changed, so that the node can store
-	// it. It must return quickly, and may be nil.
-	OnTLSChange func()
+	// Auth authenticates both ends of a connection as members of the cluster. It must not be nil.
+	Auth *peerauth.Authenticator
 
 	Logger *slog.Logger // slog.Default if nil
 	// Clock is the node's clock. Pings are sent when the node wakes up anyway, but always in real time; see clock.RealOf. It may be nil.
@@ -121,10 +115,6 @@ type Transport struct {
 
 	own   atomic.Pointer[membership]           // nil until the node joins a cluster
 	links atomic.Pointer[map[api.NodeID]*peer] // what Send and Start read; a copy of peers
-	mode  atomic.Int32                         // a Mode
-
-	connectedWithoutAuth atomic.Bool  // see ConnectedWithoutAuth
-	tlsAttemptAt         atomic.Int64 // when a peer last tried TLS while this node has no credentials, in ns since started; 0 if never
 
 	mu       sync.Mutex
 	closed   bool
@@ -132,7 +122,6 @@ type Transport struct {
 	accepted map[incomingKey]*incoming
 	servers  map[*server]struct{}    // of the accepted call connections
 	peerInfo map[api.NodeID]NodeInfo // from each peer's latest handshake
-	usedTLS  map[api.NodeID]bool     // peers that have ever used TLS
 }
 
 // peer is the links to one node.
@@ -164,12 +153,7 @@ func New(cfg Config) *Transport {
 		accepted: make(map[incomingKey]*incoming),
 		servers:  make(map[*server]struct{}),
 		peerInfo: make(map[api.NodeID]NodeInfo),
-		usedTLS:  make(map[api.NodeID]bool),
 	}
-	for _, id := range cfg.TLSPeers {
-		t.usedTLS[id] = true
-	}
-	t.SetTLSMode(cfg.Mode)
 	if cfg.Cluster != 0 {
 		t.JoinCluster(cfg.Cluster, cfg.Self, cfg.Former...)
 	}

@@ -138,7 +138,8 @@ func pairOn(t testing.TB, la, lb net.Listener, change func(*transport.Config)) (
 	peers := map[api.NodeID][]string{1: {la.Addr().String()}, 2: {lb.Addr().String()}}
 	ha, hb = newRecorder(), newRecorder()
 	start := func(id api.NodeID, l net.Listener, h *recorder) *transport.Transport {
-		cfg := transport.Config{Node: id, Cluster: cluster, Listener: l, Peers: peers, Handler: h, Logger: slog.New(slog.DiscardHandler)}
+		cfg := transport.Config{Auth: testAuth(), Node: id, Cluster: cluster,
+			Listener: l, Peers: peers, Handler: h, Logger: slog.New(slog.DiscardHandler)}
 		if change != nil {
 			change(&cfg)
 		}
@@ -384,7 +385,8 @@ func TestPeerProcessDiesAndComesBack(t *testing.T) {
 	}, testTimeout, time.Millisecond, "calls to a dead node fail at once")
 
 	h := newRecorder()
-	b2 := transport.New(transport.Config{Node: 2, Cluster: cluster, Listener: listen(t, addr), Handler: h,
+	b2 := transport.New(transport.Config{Auth: testAuth(), Node: 2, Cluster: cluster,
+		Listener: listen(t, addr), Handler: h,
 		Peers: map[api.NodeID][]string{1: {a.Addr().String()}}, Logger: slog.New(slog.DiscardHandler)})
 	defer b2.Close()
 	ha.await(t, "up")

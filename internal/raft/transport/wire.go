@@ -246,17 +246,11 @@ type deadlineConn struct {
 	writeSet        time.Time    // the same for writes
 	noWriteDeadline bool
 	readTimeout     time.Duration
-	first           []byte // bytes that were already read to detect TLS
 
 	onRead func(now time.Time) // called by the reader when bytes have arrived; may be nil
 }
 
 func (p *deadlineConn) Read(b []byte) (int, error) {
-	if len(p.first) > 0 {
-		n := copy(b, p.first)
-		p.first = p.first[n:]
-		return n, nil
-	}
 	if now := time.Now(); now.Sub(p.readSet) > p.idleTimeout/4 {
 		if err := p.Conn.SetReadDeadline(now.Add(max(p.idleTimeout, p.readTimeout))); err != nil {
 			return 0, err

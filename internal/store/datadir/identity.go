@@ -71,14 +71,13 @@ type Identity struct {
 	Sets []HeldReplica `json:"sets,omitempty"`
 	// Former lists the cluster's identities before each cmq recover. Nodes that were lost at that time still have such an identity.
 	Former []FormerCluster `json:"former,omitempty"`
-	// Private is set if the cluster had a secret when this node joined, so all its nodes use TLS.
+	// Private is set once the node has authenticated itself to a majority, or if it had credentials when it joined.
 	Private bool `json:"private,omitempty"`
-	// NeedsCredentials is set if the directory was restored from a backup of a cluster with a secret or certificates. While Private
-	// is set, the node does not start without one of them, because as the new cluster's only node it would admit any other node.
+	// NeedsCredentials is unused. Releases before 0.10 set it in a directory that they restored from a backup.
 	NeedsCredentials bool `json:"needsCredentials,omitempty"`
 	// SecondCluster is set if the node bootstrapped a cluster by itself and later found that it is a member of an older cluster.
 	SecondCluster bool `json:"secondCluster,omitempty"`
-	// SpokeTLS lists, in ascending order, the other nodes that have used TLS. This node no longer talks to them without TLS.
+	// SpokeTLS lists, in ascending order, the other nodes that have used TLS with a release before 0.10.
 	SpokeTLS []api.NodeID `json:"spokeTLS,omitempty"`
 	// BeforeMove has the peer addresses that the metadata had when this directory was started at another address. The
 	// directory may be a copy, so the node does not dial them; see cluster/peers/addresses.go.
@@ -135,6 +134,11 @@ type HeldReplica struct {
 
 // Member reports whether the node belongs to a cluster.
 func (i *Identity) Member() bool { return i.ID != 0 }
+
+// MayLackCredentials reports whether another node may still run an older release without a secret or certificate.
+func (i *Identity) MayLackCredentials(other api.NodeID) bool {
+	return i.Member() && !i.Private && !slices.Contains(i.SpokeTLS, other)
+}
 
 // Restoring reports whether cmq backup restore has started to fill the directory and has not finished. An interrupted cmq recover
 // differs in that it has recorded a former ID.

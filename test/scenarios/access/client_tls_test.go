@@ -99,7 +99,7 @@ func TestClientTLS(t *testing.T) {
 	for range times {
 		before, had := c.Node(1).Certs.Client.Config(), [2]int64{kept.Load(), fresh.Load()}
 		writeClientCertificate(t, a, files)
-		c.Node(1).SetPeerTLS("") // as a SIGHUP does
+		c.Node(1).ReloadCertificates() // as a SIGHUP does
 		require.Eventually(t, func() bool { return c.Node(1).Certs.Client.Config() != before }, nodetest.TestTimeout, time.Millisecond)
 		conn, err := tls.Dial("tcp", http, &tls.Config{RootCAs: trusted})
 		require.NoError(t, err)

@@ -103,7 +103,8 @@ func TestNoSecretRemainsInPlaintext(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		var log fixture.LogBuffer
 		first := api.AccessKey{ID: "AKIDfirst", Secret: "the-first-secret-of-all-0123456789", Owner: "1", Enabled: true}
-		c := nodetest.Start(t, 3, func(o *node.Options) {
+		certificates := fixture.NewNodeCertificates(t)
+		c := nodetest.Start(t, 3, certificates, func(o *node.Options) {
 			o.Key, o.PushAllow, o.Logger = first, []string{"127.0.0.0/8"}, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		})
 		ctx := nodetest.Context(t)
@@ -128,7 +129,7 @@ func TestNoSecretRemainsInPlaintext(t *testing.T) {
 		var files []*fixture.RingFile
 		for _, id := range c.IDs() {
 			files = append(files, fixture.NewRingFile(t, one))
-			restartAndWait(c, id, func(o *node.Options) { o.Secret = files[id-1].Ring })
+			restartAndWait(c, id, func(o *node.Options) { certificates(o); o.Secret = files[id-1].Ring })
 		}
 		clean := func() {
 			t.Helper()

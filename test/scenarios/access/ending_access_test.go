@@ -393,7 +393,7 @@ func TestCredentialsWorkEverywhereWhileOneNodeListsTheirIssuer(t *testing.T) {
 		unlisted := func(o *node.Options) { o.Issuers, o.SharedSettings = nil, nil }
 		north.Stop(1)
 		north.Restart(1, func(o *node.Options) {
-			o.SharedSettings = func(string) []drift.Setting { return []drift.Setting{{Name: "auth.issuers", Value: `{"name":"corp"}`}} }
+			o.SharedSettings = func() []drift.Setting { return []drift.Setting{{Name: "auth.issuers", Value: `{"name":"corp"}`}} }
 		})
 		south.Stop(1)
 		south.Restart(1, unlisted)

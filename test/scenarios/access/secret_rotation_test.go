@@ -62,11 +62,12 @@ func (r *rotation) reloadAll(lines ...string) {
 // restartWith starts a node again with these lines, or without a secret file, and does not wait until it is ready.
 func (r *rotation) restartWith(id api.NodeID, lines ...string) {
 	r.Stop(id)
-	var ring *secret.Ring
-	if len(lines) > 0 {
-		r.files[id] = fixture.NewRingFile(r.T, lines...)
-		ring = r.files[id].Ring
+	if len(lines) == 0 {
+		r.Restart(id, nodetest.WithoutSecret)
+		return
 	}
+	r.files[id] = fixture.NewRingFile(r.T, lines...)
+	ring := r.files[id].Ring
 	r.Restart(id, func(o *node.Options) { o.Secret = ring })
 }
 
@@ -142,7 +143,7 @@ func TestRestartWithoutTheSecretFileNamesTheSteps(t *testing.T) {
 		r := startRotation(t, 1)
 		r.restartWith(1)
 		r.settle()
-		require.Regexp(t, "refuses to serve clients: .* no cluster.secret_file.* set peer.tls", r.log.String())
+		require.Regexp(t, "refuses to serve clients: .* no cluster.secret_file.* reseal --lost", r.log.String())
 		r.restartWith(1, r.old)
 		r.requireKeyWorks(firstKey)
 	})

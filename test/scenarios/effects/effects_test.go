@@ -112,6 +112,7 @@ var withoutRow = map[string][]string{
 	},
 	"makes one change, and cannot fail after it":      {"OpenSession", adminapi.FinalizeUpgrade.Path},
 	"only hastens what the nodes do on their own too": {adminapi.Reencrypt.Path},
+	"answers with what is done and what is left":      {adminapi.AbandonKey.Path},
 }
 
 func TestEveryOperationHasARow(t *testing.T) {

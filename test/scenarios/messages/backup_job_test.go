@@ -75,7 +75,7 @@ func TestRehearsalReadsATopicThatIsBeingMoved(t *testing.T) {
 
 // rehearsed returns how many messages a rehearsal reads from each queue and subscription.
 func rehearsed(t *testing.T, place backup.Destination) map[string]int {
-	r, err := backup.Rehearse(t.Context(), place, backup.Rehearsal{Temp: t.TempDir()})
+	r, err := backup.Rehearse(t.Context(), place, backup.Rehearsal{Temp: t.TempDir(), Secret: nodetest.NewRing(t)})
 	require.NoError(t, err)
 	counts := map[string]int{}
 	for _, b := range slices.Concat(r.Queues, r.Subscriptions) {

@@ -25,7 +25,7 @@ func TestNewSQSQueueReportsEncryptionIfAllNodesEncrypt(t *testing.T) {
 			c.Stop(id)
 			c.Restart(id, func(o *node.Options) {
 				o.Storage.Keys = keys
-				o.SharedSettings = func(string) []drift.Setting { return []drift.Setting{{Name: drift.StorageEncryption, Value: "on"}} }
+				o.SharedSettings = func() []drift.Setting { return []drift.Setting{{Name: drift.StorageEncryption, Value: "on"}} }
 			})
 			c.AwaitReady()
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/iam/vault"
 	"github.com/opencmq/cmq/internal/ops/backup"
 	"github.com/opencmq/cmq/internal/ops/inspect"
 	"github.com/opencmq/cmq/internal/store"
@@ -455,6 +456,7 @@ func TestRecoveryRestoresOwnershipAfterIncompleteHandOver(t *testing.T) {
 		m := startThreeSetCluster(t)
 		q := m.create("q", api.QueueSettings{})
 		m.put("q", "m")
+		<-time.After(2 * vault.SecretCheckTimeout) // until then, the nodes may purge the log of set 0
 		m.handOver(m.relocate(q, api.Copying, 1).Shards[0])
 		m.AwaitReplicated()
 		m.stopAll()

@@ -67,7 +67,8 @@ func TestDiscardedSigningKeyIsNotUsedAgain(t *testing.T) {
 		n := nodetest.Start(t, 1).Node(1)
 		first, err := n.Router.SigningKey(t.Context())
 		require.NoError(t, err)
-		require.NoError(t, n.Meta.Change(t.Context(), &meta.DiscardSigningKey{PrivateKey: first.PrivateKey}))
+		stored := n.Meta.Table().SigningKey().PrivateKey
+		require.NoError(t, n.Meta.Change(t.Context(), &meta.DiscardSigningKey{PrivateKey: stored}))
 		second, err := n.Router.SigningKey(t.Context())
 		require.NoError(t, err)
 		require.NotEqual(t, first.PrivateKey, second.PrivateKey)

@@ -108,7 +108,7 @@ func (v virtual) recoverTogether(survivors []*machine) *recovery.Plan {
 		require.NoError(v.t, err)
 		require.NoError(v.t, to.Restore(saved, as))
 	}
-	shared, request := survivors[0].Disk.Fork(nil), recovery.Request{Dial: nodetest.Dial}
+	shared, request := survivors[0].Disk.Fork(nil), recovery.Request{Dial: nodetest.Dial, Proof: nodetest.Proof(v.t)}
 	for i, m := range survivors {
 		request.Dirs = append(request.Dirs, fmt.Sprint("copy", i))
 		copyDir(m.Disk, nodetest.DataDir, shared, request.Dirs[i])

@@ -105,7 +105,8 @@ func TestReplayContinuesAfter(t *testing.T) {
 	for name, interrupt := range map[string]func(*world){
 		"a restore": func(w *world) {
 			place := w.createBackup(fixture.BackupSource(w.Node(1), func() {}))
-			rehearsed, err := backup.Rehearse(w.T.Context(), place, backup.Rehearsal{Temp: w.T.TempDir()})
+			rehearsal := backup.Rehearsal{Temp: w.T.TempDir(), Secret: nodetest.NewRing(w.T)}
+			rehearsed, err := backup.Rehearse(w.T.Context(), place, rehearsal)
 			require.NoError(w.T, err)
 			require.Equal(w.T, longHistory+20, rehearsed.Messages-rehearsed.Subscriptions[0].Messages)
 			w.restore(place)

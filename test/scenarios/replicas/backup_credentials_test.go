@@ -8,14 +8,13 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/internal/ops/backup"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
 
-// TestRestoredNodeNeedsItsCredentials: a backup of release 0.2.0 shows whether the cluster had a secret, but not whether it had certificates.
-func TestRestoredNodeNeedsItsCredentials(t *testing.T) {
+// A backup of release 0.2.0 shows whether the cluster had a secret, but not whether it had certificates.
+func TestRestoreNamesTheCredentialsOfTheNodes(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {
 		setting     string
@@ -26,14 +25,12 @@ func TestRestoredNodeNeedsItsCredentials(t *testing.T) {
 				m := nodetest.New(t)
 				place, bodies := backupOfOneNode(m, peerCredentials[row.setting](t), row.asRelease02)
 				restored := restoreOn(m, 1, place)
-				_, err := m.TryStartNode(1, []api.NodeID{1}, nodetest.WithoutPeers)
-				require.ErrorContains(t, err, "was restored from a cluster whose nodes had a secret or certificates")
 				require.Equal(t, []string{row.setting}, restored.Protections)
 				require.Len(t, restored.Credentials, 1)
 				require.Regexp(t, `^key \w+ of \w+/root$`, restored.Credentials[0].String())
 
 				if row.setting == "peer.cert_file" { // without the secret, the access keys would be lost as well
-					n := m.StartNode(1, []api.NodeID{1}, nodetest.WithoutPeers, func(o *node.Options) { o.PeerTLS = "off" })
+					n := m.StartNode(1, []api.NodeID{1}, nodetest.WithoutSecret)
 					m.AwaitReady()
 					require.Equal(t, bodies, fixture.ReceiveBodies(m, n, "orders", len(bodies)))
 				}
@@ -47,7 +44,9 @@ func TestRestoreListsEverySecuritySetting(t *testing.T) {
 		m := nodetest.New(t)
 		place, _ := backupOfOneNode(m, configured(t, "CMQ_AUTH_UNSIGNED_ADMIN=off", "CMQ_CONSOLE_KEY_SIGN_IN=off",
 			"CMQ_PROXY_TRUSTED=10.0.0.0/8", "CMQ_STORAGE_KEY_FILE=storage.key", "CMQ_MONITOR_INTERVAL=5s"), false)
-		want := []string{"auth.unsigned_admin", "console.key_sign_in", "proxy.trusted", "storage.key_file"}
+		want := []string{
+			"auth.unsigned_admin", "cluster.secret_file", "console.key_sign_in", "proxy.trusted", "storage.key_file",
+		}
 		require.ElementsMatch(t, want, restoreOn(m, 1, place).Protections)
 	})
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/internal/ops/backup"
-	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
@@ -30,23 +29,6 @@ func restoreOn(m *nodetest.Cluster, id api.NodeID, from backup.Destination) *bac
 	r, err := backup.Restore(m.Context(), from, backup.Target{FS: m.Machine(id).Disk.Mount(), Dir: "data", Node: id})
 	require.NoError(m.T, err)
 	return r
-}
-
-// newNodeCertificates gives nodes 1 to 3 the certificates of a new authority.
-func newNodeCertificates(t *testing.T) nodetest.Option {
-	authority, ca, _, err := peerauth.NewAuthority(48 * time.Hour)
-	require.NoError(t, err)
-	files := map[api.NodeID]peerauth.Files{}
-	for id := api.NodeID(1); id <= 3; id++ {
-		cert, key, err := authority.Issue(peerauth.Name{Cluster: "test", Node: uint64(id)}, time.Hour)
-		require.NoError(t, err)
-		name := filepath.Join(t.TempDir(), fmt.Sprint(id))
-		files[id] = peerauth.Files{Cert: name, Key: name + "-key", CA: name + "-ca"}
-		for path, data := range map[string][]byte{name: cert, name + "-key": key, name + "-ca": ca} {
-			require.NoError(t, os.WriteFile(path, data, 0o600))
-		}
-	}
-	return func(o *node.Options) { o.Certificate = files[o.ID] }
 }
 
 // backupOfOneNode runs a one-node cluster with these options, and returns its backup and the messages of its queue "orders". If
@@ -77,21 +59,22 @@ func backupOfOneNode(m *nodetest.Cluster, options nodetest.Option, asRelease02 b
 	return backup.Dir(dir), bodies
 }
 
-// admitsOnlyWith checks that node 1 rejects node 2, which has no credentials, and replicates its messages to node 3, which has them.
+// admitsOnlyWith checks that node 1 rejects node 2, which has other credentials, and replicates its messages to node 3, which has them.
 func admitsOnlyWith(m *nodetest.Cluster, credentials nodetest.Option, bodies []string) {
 	refused := func() uint64 { return m.Node(1).Network.Transport().Counters().Refused.Load() }
 	before := refused()
-	outsider := joinCluster(m, 2, 1, func(*node.Options) {})
+	outsider := joinCluster(m, 2, 1, fixture.NewSecret(m.T))
 	require.Eventually(m.T, func() bool { return refused() > before+5 || outsider.Identity.Load().Member() }, nodetest.StepTimeout, time.Millisecond)
-	require.Zero(m.T, outsider.Identity.Load().ID, "a node without credentials has joined")
+	require.Zero(m.T, outsider.Identity.Load().ID, "a stranger has joined")
 	m.Stop(2)
 	joinCluster(m, 3, 1, credentials)
 	m.AwaitReady()
-	requireAllTLS(m)
 	require.Equal(m.T, bodies, fixture.ReceiveBodies(m, m.Node(3), "orders", len(bodies)))
 }
 
-var peerCredentials = map[string]func(*testing.T) nodetest.Option{"cluster.secret_file": fixture.NewSecret, "peer.cert_file": newNodeCertificates}
+var peerCredentials = map[string]func(testing.TB) nodetest.Option{
+	"cluster.secret_file": fixture.NewSecret, "peer.cert_file": fixture.NewNodeCertificates,
+}
 
 func TestRestoredClusterAdmitsOnlyNodesWithCredentials(t *testing.T) {
 	t.Parallel()
@@ -99,7 +82,7 @@ func TestRestoredClusterAdmitsOnlyNodesWithCredentials(t *testing.T) {
 		for _, asRelease02 := range []bool{false, true} {
 			t.Run(fmt.Sprint(setting, ", backup of 0.2.0: ", asRelease02), func(t *testing.T) {
 				nodetest.Run(t, func(t *testing.T) {
-					m, credentials := newExposedCluster(t), newCredentials(t)
+					m, credentials := nodetest.New(t), newCredentials(t)
 					place, bodies := backupOfOneNode(m, credentials, asRelease02)
 					restoreOn(m, 1, place)
 					m.StartNode(1, []api.NodeID{1, 2, 3}, credentials)
@@ -111,20 +94,16 @@ func TestRestoredClusterAdmitsOnlyNodesWithCredentials(t *testing.T) {
 	}
 }
 
-func TestRestoredClusterWithoutASecretGrows(t *testing.T) {
+func TestRestoredNodeGetsItsFirstSecretAndGrows(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		m, three := newExposedCluster(t), []api.NodeID{1, 2, 3}
-		place, bodies := backupOfOneNode(m, func(*node.Options) {}, false)
-		restoreOn(m, 1, place)
+		m, three := nodetest.New(t), []api.NodeID{1, 2, 3}
+		place, bodies := backupOfOneNode(m, nodetest.WithoutSecret, false)
+		require.Empty(t, restoreOn(m, 1, place).SecretKeys)
 		for _, id := range three {
 			m.StartNode(id, three)
 		}
 		m.AwaitReady()
 		require.Equal(t, bodies, fixture.ReceiveBodies(m, m.Node(3), "orders", len(bodies)))
-
-		require.Eventually(t, func() bool { return !m.Node(1).Identity.Load().Private }, nodetest.StepTimeout, time.Millisecond)
-		m.Stop(1) // the cluster can still introduce a secret node by node
-		require.Equal(t, "auto", m.StartNode(1, three, fixture.NewSecret(t)).Network.State().TLS)
 	})
 }
 
@@ -133,7 +112,7 @@ func TestRecoveredClusterAdmitsOnlyNodesWithCredentials(t *testing.T) {
 	for setting, newCredentials := range peerCredentials {
 		t.Run(setting, func(t *testing.T) {
 			nodetest.Run(t, func(t *testing.T) {
-				m, three, credentials := newExposedCluster(t), []api.NodeID{1, 2, 3}, newCredentials(t)
+				m, three, credentials := nodetest.New(t), []api.NodeID{1, 2, 3}, newCredentials(t)
 				for _, id := range three {
 					m.StartNode(id, three, credentials)
 				}
@@ -154,7 +133,7 @@ func TestRecoveredClusterAdmitsOnlyNodesWithCredentials(t *testing.T) {
 // TestInterruptedRestoreIsNotUsed checks that neither a node nor cmq recover mistakes a partial restore for a complete cluster.
 func TestInterruptedRestoreIsNotUsed(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
-		m := newExposedCluster(t)
+		m := nodetest.New(t)
 		place, bodies := backupOfOneNode(m, func(*node.Options) {}, false)
 		m.EmptyDisks(1)
 		to := backup.Target{FS: m.Machine(1).Disk.Mount(), Dir: "data", Node: 1, Progress: func(string) { m.Machine(1).Disk.Crash(vfs.LoseAll) }}

@@ -279,6 +279,7 @@ func tryRecoverTogether(t *testing.T, m *nodetest.Cluster, ids ...api.NodeID) er
 func tryRecoverWith(t *testing.T, m *nodetest.Cluster, request recovery.Request, ids ...api.NodeID) error {
 	shared := nodetest.New(t).Machine(1).Disk.Mount()
 	request.Dial = nodetest.Dial
+	request.Proof = nodetest.Proof(t)
 	for _, id := range ids {
 		request.Dirs = append(request.Dirs, fmt.Sprint("copy", id))
 		copyDisk(t, m.Machine(id).Disk.Mount(), nodetest.DataDir, shared, fmt.Sprint("copy", id))

@@ -75,7 +75,7 @@ func (c protectedCluster) configure(o *node.Options) {
 	require.NoError(c.T, err)
 	o.ClientTLS.Cert, o.ClientTLS.Key = cfg.TLS.CertFile, cfg.TLS.KeyFile
 	o.Storage.Decrypt, o.Balance, o.NextStart = cfg.Storage.Encryption == "off", true, from.NextStart
-	o.SharedSettings = func(string) []drift.Setting { return cfg.Shared() }
+	o.SharedSettings = func() []drift.Setting { return cfg.Shared() }
 }
 
 // write replaces a file by swapping a symbolic link, as Kubernetes does.

@@ -29,7 +29,7 @@ func configured(t *testing.T, environ ...string) nodetest.Option {
 	c := config.Default()
 	_, err := config.Override(&c, environ)
 	require.NoError(t, err)
-	return func(o *node.Options) { o.SharedSettings = func(string) []drift.Setting { return c.Shared() } }
+	return func(o *node.Options) { o.SharedSettings = func() []drift.Setting { return c.Shared() } }
 }
 
 // awaitSettings waits until all running nodes report their settings to the node.
@@ -83,7 +83,7 @@ func TestEverySettingThatMustAgreeIsReported(t *testing.T) {
 			third.Store(o)
 		}
 		asThird := func(o *node.Options) {
-			o.SharedSettings = func(peerTLS string) []drift.Setting { return third.Load().SharedSettings(peerTLS) }
+			o.SharedSettings = func() []drift.Setting { return third.Load().SharedSettings() }
 		}
 		configure()
 		m.StartNode(1, three, configured(t))

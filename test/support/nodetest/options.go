@@ -4,13 +4,17 @@ import (
 	"crypto/rsa"
 	"log/slog"
 	"net"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 )
 
 // The first access key of every cluster, and its account.
@@ -19,6 +23,9 @@ const (
 	Secret  = "secret"
 	Account = "1"
 )
+
+// ClusterSecret is the cluster secret of every node, unless an option replaces it.
+const ClusterSecret = "6f1d3c9a52e84b07a1c5d9e3f2b6480c7d15a39e4c82f60b9d3e71a5c48f2b06"
 
 // Key returns the first access key.
 func Key() api.AccessKey {
@@ -38,11 +45,30 @@ func (m *Machine) defaultOptions(seeds []*Machine) node.Options {
 		Link: node.Link{Listener: m.listen(m.SiteAddr), Dial: m.host.Dial}, LeaseClock: clock.Real().Mono,
 		Logger: slog.New(slog.NewTextHandler(m.t.Output(), nil)), TestServer: node.TestServer{SharesProcess: true},
 	}
+	opt.Secret = NewRing(m.t)
 	opt.TestServer.GenerateKey = func(bits int) (*rsa.PrivateKey, error) { return borrowKey(m.t, bits) }
 	for _, seed := range seeds {
 		opt.Nodes = append(opt.Nodes, seed.Addr)
 	}
 	return opt
+}
+
+// NewRing returns a new ring with ClusterSecret. Each node has its own, because a ring has one guard.
+func NewRing(t testing.TB) *secret.Ring {
+	path := filepath.Join(t.TempDir(), "cluster.secret")
+	require.NoError(t, os.WriteFile(path, []byte(ClusterSecret), 0o600))
+	ring, err := secret.Read(path)
+	require.NoError(t, err)
+	return ring
+}
+
+// Proof authenticates a program that is not a node, such as cmq recover, with ClusterSecret.
+func Proof(t testing.TB) *peerauth.Authenticator { return peerauth.New(NewRing(t), nil) }
+
+// WithoutSecret starts a single node that has no cluster secret, and so does not listen for other nodes.
+func WithoutSecret(o *node.Options) {
+	o.Secret = nil
+	WithoutPeers(o)
 }
 
 // Quiet discards the node's log.

@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
+	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 )
 
@@ -18,16 +19,28 @@ func clusterResealCommand(a *app.App) *cobra.Command {
 		Use: "reseal", Short: "re-encrypt the stored secrets with the current cluster secret (the first line of its file)", Args: cmdline.ExactArgs(),
 		Long: "Re-encrypts the stored secrets (access keys, push secrets, alarm channels, the secret of a site link) with the first line of\n" +
 			"cluster.secret_file on the node that you ask, and lists the fingerprints of the encryption keys in use. It exits with 0 only when\n" +
-			"all secrets are encrypted with that line. You can interrupt and repeat it.\n\n" + replaceSecretHelp,
+			"all secrets are encrypted with that line. You can interrupt and repeat it.\n\n" +
+			"If a secret is lost for good, --lost gives up what it encrypted, so that the nodes serve clients again.\n" +
+			"Its access keys stop working, and subscriptions with credentials are paused. No message is deleted. The\n" +
+			"command lists what you must set again. This cannot be undone.\n\n" + replaceSecretHelp,
 	}
 	o := a.OperatorFlags(cmd)
 	show := cmd.Flags().Bool("show", false, "only show which keys the stored secrets are encrypted with")
+	lost := cmd.Flags().String("lost", "", "give up the stored secrets of the lost key with this `FINGERPRINT`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := interrupt.Context(cmd.Context())
 		defer stop()
+		if cmd.Flags().Changed("lost") {
+			if *show {
+				return exit.Usagef("--show changes nothing, so it cannot be combined with --lost")
+			}
+			if err := abandonKey(ctx, a, o, *lost); err != nil {
+				return err
+			}
+		}
 		var s adminapi.EncryptionStatus
 		var err error
-		if *show {
+		if *show || *lost != "" { // another key may be lost too
 			s, err = app.Get(ctx, o, adminapi.GetEncryption, nil)
 		} else {
 			s, err = reencryptSecrets(ctx, o)
@@ -49,6 +62,22 @@ func clusterResealCommand(a *app.App) *cobra.Command {
 		return a.Show(s, []string{"KEY", "DERIVED FROM", "SECRETS"}, rows)
 	}
 	return cmd
+}
+
+// abandonKey repeats the request until no secret needs the key. Each request that succeeds makes progress.
+func abandonKey(ctx context.Context, a *app.App, o *app.Operator, fingerprint string) error {
+	for {
+		done, err := app.Post(ctx, o, adminapi.AbandonKey, &adminapi.LostKey{Key: fingerprint})
+		if err != nil {
+			return err
+		}
+		for _, step := range done.Steps {
+			fmt.Fprintln(a.Stderr, "cmq: "+step)
+		}
+		if done.Left == 0 {
+			return nil
+		}
+	}
 }
 
 // reencryptSecrets repeats the request until all secrets are encrypted with the first line of the cluster secret, or a request makes

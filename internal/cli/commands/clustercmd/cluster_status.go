@@ -53,8 +53,7 @@ type nodeStatus struct {
 	Disk     uint64  `json:"diskBytes,omitempty"`
 	Free     uint64  `json:"freeBytes,omitempty"`
 	FullIn   *int64  `json:"fullInSeconds,omitempty"` // at the rate of the last hour; nil if the disk will not fill soon, or this is unknown
-	TLS      *string `json:"tls,omitempty"`           // nil if unknown; empty if the node has no cluster secret
-	Plain    *int    `json:"plainLinks,omitempty"`    // connections with other nodes that are not encrypted
+	TLS      *string `json:"tls,omitempty"`           // see adminapi.Peers; nil if unknown, or without peers
 	Unknown  string  `json:"unknown,omitempty"`       // why the node's state could not be fetched
 
 	StorageEncryption *adminapi.StorageEncryption `json:"storageEncryption,omitempty"` // nil if the node has no storage key
@@ -74,8 +73,8 @@ type setStatus struct {
 func clusterStatusCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "show the whole cluster: nodes, data, disks, what is wrong and what to do", Args: cmdline.ExactArgs(),
-		Long: "Shows for each node its state, how many replica sets it leads, how many replicas it holds, its free disk space, and whether it\n" +
-			"uses TLS with the other nodes (peer.tls). Then it shows replica moves, active alarms, problems, and what to do. A replica set is a\n" +
+		Long: "Shows for each node its state, how many replica sets it leads, how many replicas it holds, and its free disk space.\n" +
+			"Then it shows replica moves, active alarms, problems, and what to do. A replica set is a\n" +
 			"Raft group that stores a part of the cluster's queues and topics.\n\n" +
 			noticesHelp + "\n\n" +
 			"You can ask any node. It queries the other nodes, so you need not reach their admin addresses.\n" +
@@ -186,11 +185,7 @@ func nodeStatusOf(a *doctor.NodeAnswer) nodeStatus {
 		}
 	}
 	if p := a.State.Peers; p != nil {
-		plain := 0
-		for _, l := range p.Plain {
-			plain += l.Links
-		}
-		s.TLS, s.Plain = &p.TLS, &plain
+		s.TLS = &p.TLS
 	}
 	return s
 }
@@ -208,20 +203,11 @@ func (s *nodeStatus) row() []string {
 	if s.Unknown != "" {
 		return []string{fmt.Sprint(s.Node), "does not answer", s.Zone}
 	}
-	state, tls, plain := "ready", "unknown", "unknown"
+	state := "ready"
 	if s.Waits != "" {
 		state = "not ready"
 	}
-	switch {
-	case s.TLS != nil && *s.TLS == "":
-		tls = "no secret"
-	case s.TLS != nil:
-		tls = *s.TLS
-	}
-	if s.Plain != nil {
-		plain = fmt.Sprint(*s.Plain)
-	}
-	return []string{fmt.Sprint(s.Node), state, s.Zone, s.Version, fmt.Sprint(s.Leads), fmt.Sprint(s.Replicas), s.freeSpaceText(), tls, plain}
+	return []string{fmt.Sprint(s.Node), state, s.Zone, s.Version, fmt.Sprint(s.Leads), fmt.Sprint(s.Replicas), s.freeSpaceText()}
 }
 
 // storageKeysText lists the keys that a node needs, and what it has left to convert.
@@ -263,7 +249,7 @@ func (v *clusterView) print(a *app.App, sets bool) error {
 	for i := range v.Nodes {
 		rows = append(rows, v.Nodes[i].row())
 	}
-	head := []string{"NODE", "STATE", "ZONE", "VERSION", "SETS LED", "REPLICAS", "DISK FREE", "PEER TLS", "UNENCRYPTED LINKS"}
+	head := []string{"NODE", "STATE", "ZONE", "VERSION", "SETS LED", "REPLICAS", "DISK FREE"}
 	if slices.ContainsFunc(v.Nodes, func(n nodeStatus) bool { return n.StorageEncryption != nil }) {
 		head = append(head, "STORAGE KEYS")
 		for i, n := range v.Nodes {

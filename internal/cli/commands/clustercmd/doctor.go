@@ -25,8 +25,8 @@ type doctorOptions struct {
 }
 
 // noticesHelp is part of the help of cmq doctor and cmq cluster status.
-const noticesHelp = "Notices report missing protections in a working cluster: an upgrade that is not finalized, a majority of a replica set in one\n" +
-	"zone, or nodes that are accepted without the cluster secret. With -o json, notices are in the field \"unprotected\"."
+const noticesHelp = "Notices report missing protections in a working cluster: an upgrade that is not finalized, or a majority of a replica set in\n" +
+	"one zone. With -o json, notices are in the field \"unprotected\"."
 
 // Doctor builds cmq doctor.
 func Doctor(a *app.App) *cobra.Command {
@@ -98,11 +98,13 @@ func (d *doctorOptions) check(cmd *cobra.Command, args []string) ([]doctor.Repor
 	}
 	dir := d.app.Env("CMQ_DATA_DIR")
 	var marks datadir.Thresholds
+	var refusals []doctor.Report
 	if d.config != "" {
 		c, err := config.Load(config.Sources{File: d.config, Environ: d.app.Environ})
 		if err != nil {
 			return nil, err
 		}
+		refusals = startRefusals(d.config, &c)
 		dir = c.DataDir
 		marks = datadir.Thresholds{Soft: uint64(c.Storage.SoftFreeBytes), Hard: uint64(c.Storage.HardFreeBytes)}
 	}
@@ -120,7 +122,22 @@ func (d *doctorOptions) check(cmd *cobra.Command, args []string) ([]doctor.Repor
 	if err != nil {
 		err = exit.UncheckedError{Err: err}
 	}
-	return reports, err
+	return append(reports, refusals...), err
+}
+
+// startRefusals returns a report on a configuration with which the node would refuse to start, or none.
+func startRefusals(file string, c *config.Config) []doctor.Report {
+	r := doctor.Report{Subject: file, Checked: []string{"the conditions for a start"}}
+	for _, p := range append(c.StartProblems(), c.DataProblems()...) {
+		r.Findings = append(r.Findings, doctor.Finding{
+			Level: doctor.Error, Subject: "configuration", What: strings.TrimSpace(p.Key + " " + p.Text),
+			Means: "The node refuses to start.", Do: "Correct it, and run: cmq server --check-config --config " + file,
+		})
+	}
+	if len(r.Findings) == 0 {
+		return nil
+	}
+	return []doctor.Report{r}
 }
 
 // show prints the reports. If the exit code is not 0, it returns the code as a exit.Silent.

@@ -187,7 +187,7 @@ func backupRestore(a *app.App) *cobra.Command {
 		Long: "DIR must be empty, and becomes the data_dir of the first node of a new cluster. Start that node with the node id and cluster name\n" +
 			"that the command prints. Start any number of other nodes with empty data directories: they copy the data from the first node.\n\n" +
 			"Configuration files are not in a backup. The command lists the security settings of the old cluster: give them to all new nodes.\n" +
-			"If the old nodes had a secret or certificates, every new node needs one of them too, unless peer.tls is off or auto.\n\n" +
+			"If the old cluster secret is lost, give them a new one, and run cmq cluster reseal --lost.\n\n" +
 			"The new cluster also delivers the topic messages that were undelivered at the time of the backup. To prevent that, block its network access.",
 	}
 	to := backup.Target{FS: vfs.OS(), Progress: a.PrintProgress}
@@ -219,6 +219,10 @@ func backupRestore(a *app.App) *cobra.Command {
 		}
 		if len(done.Protections) > 0 {
 			a.PrintProgress("the old cluster had these security settings; give them to every new node: " + strings.Join(done.Protections, ", "))
+		}
+		for _, key := range done.SecretKeys {
+			a.PrintProgress("the access keys need the old cluster secret. If it is lost, start the node with " +
+				"a new one, and run: cmq cluster reseal --lost " + key)
 		}
 		a.PrintProgress("messages that are now older than their retention period expire as soon as the node starts; " +
 			"cmq backup messages still prints them")

@@ -3,6 +3,7 @@
 package servercmd
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/node/config"
+	"github.com/opencmq/cmq/internal/node/restart"
 )
 
 func TestInstalledProgramJudgesUnknownSettings(t *testing.T) {
@@ -32,4 +34,12 @@ func TestInstalledProgramJudgesUnknownSettings(t *testing.T) {
 	next, err := load()
 	require.NoError(t, err)
 	require.Equal(t, "here", next.DataDir)
+
+	known, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(file, bytes.Replace(known, []byte("future: 1\n"), nil, 1), 0o600))
+	install("echo a new rule >&2; exit 2")
+	_, err = load()
+	require.ErrorIs(t, err, restart.ErrInstalledRefuses, "the running program accepts this file")
+	require.ErrorContains(t, err, "a new rule")
 }

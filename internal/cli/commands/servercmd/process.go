@@ -34,8 +34,8 @@ type Process interface {
 	Stop(ctx context.Context) error
 	// KeyProblem returns why the cluster rejects the access key in the node's configuration, or "". Call it after Ready.
 	KeyProblem() string
-	// SetPeerTLS applies a new value of the setting peer.tls.
-	SetPeerTLS(mode string)
+	// ReloadCertificates makes the node read its certificates again.
+	ReloadCertificates()
 }
 
 // NodeStarter starts a node. It takes ownership of the listeners, even if it fails.

@@ -2,6 +2,7 @@ package servercmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -30,7 +31,7 @@ func Server(a *app.App, start NodeStarter) *cobra.Command {
 	}
 	f := cmd.Flags()
 	file := f.String("config", "", "configuration file (YAML)")
-	check := f.Bool("check-config", false, "check the configuration and do nothing else")
+	check := f.Bool("check-config", false, "list every reason why the node would refuse to start, and do nothing else")
 	show := f.Bool("print-config", false, "print the configuration as it would be used, without secrets")
 	config.Flags(f)
 	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
@@ -45,6 +46,9 @@ func Server(a *app.App, start NodeStarter) *cobra.Command {
 			load = config.Load
 		}
 		c, err := load(from)
+		if *check && len(c.Validate()) == 0 { // otherwise the names of the files may be wrong
+			err = errors.Join(err, checkFiles(cmd.Context(), a, &c, *file))
+		}
 		if err != nil {
 			return err
 		}
@@ -60,9 +64,6 @@ func Server(a *app.App, start NodeStarter) *cobra.Command {
 		case *show:
 			return c.Print(a.Stdout)
 		case *check:
-			if err := checkFiles(cmd.Context(), a, &c, *file); err != nil {
-				return err
-			}
 			_, err := fmt.Fprintln(a.Stdout, "configuration is valid")
 			return err
 		}
@@ -95,6 +96,9 @@ func (r *nodeRunner) serve(ctx context.Context, c config.Config, notes []string,
 	for _, text := range notes {
 		log.Warn(text)
 	}
+	if err := c.CheckPeersAreReady(); err != nil { // no refusal, or the nodes could not all get their secret at once
+		log.Warn(err.Error())
+	}
 	limitMemory(log.Logger, r.app.Env("GOMEMLIMIT"), memlimit.FromCgroup)
 	ring, err := clusterSecret(&c)
 	if err != nil {
@@ -108,7 +112,12 @@ func (r *nodeRunner) serve(ctx context.Context, c config.Config, notes []string,
 	if err != nil {
 		return err
 	}
-	l, _, err := listen(&c, func(string) bool { return true })
+	listening := c
+	if !c.HasPeerCredentials() {
+		listening.Peer.Addr = config.Off
+		log.Info("this node has no cluster.secret_file, so it runs alone and does not listen for other nodes")
+	}
+	l, _, err := listen(&listening, func(string) bool { return true })
 	if err != nil {
 		return err
 	}
@@ -135,7 +144,7 @@ func (r *nodeRunner) serve(ctx context.Context, c config.Config, notes []string,
 			log.setLevel(c.Log.Level) // the level has been validated
 			r.deadline = c.Shutdown.Deadline
 			for _, p := range r.nodes {
-				p.SetPeerTLS(c.Peer.TLS)
+				p.ReloadCertificates()
 			}
 		})
 	}
