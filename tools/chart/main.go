@@ -56,6 +56,7 @@ func run(args []string) error {
 	return render(dir, object{
 		"Chart": chart, "Values": values,
 		"Release":      object{"Name": release, "Namespace": *namespace, "Service": "Helm", "Revision": 1},
+		"Template":     object{"BasePath": "templates"},
 		"Capabilities": object{"KubeVersion": object{"Version": "v" + *version}},
 	})
 }
@@ -109,12 +110,16 @@ func render(dir string, context object) error {
 	t := template.New("chart").Option("missingkey=zero").Funcs(sprig.TxtFuncMap())
 	include := func(name string, data any) (string, error) {
 		var text strings.Builder
-		err := t.ExecuteTemplate(&text, name, data)
+		err := t.ExecuteTemplate(&text, strings.TrimPrefix(name, "templates/"), data)
 		return text.String(), err
 	}
 	t.Funcs(template.FuncMap{
 		"include": include,
 		"lookup":  func(...string) object { return object{} }, // as in "helm template", which asks no cluster
+		"fromYaml": func(text string) (value object, err error) {
+			err = yaml.Unmarshal([]byte(text), &value)
+			return value, err
+		},
 		"toYaml": func(value any) (string, error) {
 			data, err := yaml.Marshal(value)
 			return strings.TrimSuffix(string(data), "\n"), err

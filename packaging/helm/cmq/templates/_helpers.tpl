@@ -160,6 +160,22 @@ spec:
       {{- include "cmq.helperContainer" $chart | nindent 6 }}
 {{- end }}
 
+{{/* The init container and the volumes with which a job runs --check-config: with the image, the variables and the files of the first pod, but
+without its data. A failure keeps the job from restarting any pod. */}}
+{{- define "cmq.checkConfig" -}}
+{{- $node := (include (print .Template.BasePath "/nodes.yaml") . | fromYaml).spec.template.spec }}
+{{- $server := first $node.containers }}
+{{- $env := list (dict "name" "POD" "value" (printf "%s-1" (include "cmq.name" .))) }}
+{{- $env = append $env (dict "name" "CMQ_NODE_ID" "value" (include "cmq.nodeIds" . | splitList "," | first)) }}
+{{- range $server.env }}
+{{- if not (.valueFrom).fieldRef }}{{ $env = append $env . }}{{ end }}
+{{- end }}
+{{- $check := include "cmq.helperContainer" . | fromYaml }}
+{{- $_ := set $check "image" $server.image }}
+{{- $_ = merge $check (dict "name" "check-config" "args" (list "server" "--check-config") "env" $env "volumeMounts" $server.volumeMounts) }}
+{{- toYaml (dict "initContainers" (list $check) "volumes" (append $node.volumes (dict "name" "data" "emptyDir" dict))) }}
+{{- end }}
+
 {{/* A volume with some keys of a secret; the argument is a list of the volume's name, the secret's name and the keys. */}}
 {{- define "cmq.secretVolume" -}}
 {{- $items := list }}

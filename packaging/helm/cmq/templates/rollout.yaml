@@ -13,7 +13,9 @@ metadata:
     argocd.argoproj.io/hook: Sync
 spec:
   ttlSecondsAfterFinished: 86400
-  template: {{- include "cmq.jobPod" (list . (printf "%s-rollout" $name) (list "kubernetes" "rollout" $name)) | nindent 4 }}
+  {{- $pod := include "cmq.jobPod" (list . (printf "%s-rollout" $name) (list "kubernetes" "rollout" $name)) | fromYaml }}
+  {{- $_ := merge $pod.spec (include "cmq.checkConfig" . | fromYaml) }}
+  template: {{- toYaml $pod | nindent 4 }}
 {{- end }}
 ---
 apiVersion: v1
