@@ -146,7 +146,7 @@ func (s *overloadScene) createCertificate(t *testing.T, program string) string {
 	require.NoError(t, err)
 	s.tls = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}
 	require.True(t, s.tls.RootCAs.AppendCertsFromPEM(authority))
-	return fmt.Sprintf("tls: {cert_file: %s/server.pem, key_file: %[1]s/server-key.pem}", dir)
+	return fmt.Sprintf("tls: {cert_file: %s/server.pem, key_file: %[1]s/server-key.pem, required: false}", dir)
 }
 
 func (s *overloadScene) overload(t *testing.T, atLeader bool, size int, protocols ...floodProtocol) {
