@@ -115,7 +115,7 @@ func WithObserver(o Observer) Option {
 }
 
 // WithTLS sets the TLS configuration for https:// and tcps:// endpoints, such as the trusted certificate authorities and a client
-// certificate. By default the Client trusts the system's authorities.
+// certificate. By default the Client trusts the system's authorities. See also WithCAFile.
 func WithTLS(config *tls.Config) Option {
 	return func(c *Client) error { c.settings.tls = config; return nil }
 }
@@ -183,6 +183,7 @@ func New(endpoint, secretID, secretKey string, opts ...Option) (*Client, error) 
 	if err := c.initKeys(secretID, secretKey); err != nil {
 		return nil, err
 	}
+	c.initCAFile()
 	if c.transport.c == nil {
 		c.transport = c.newHTTPTransport()
 	}

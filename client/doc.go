@@ -28,7 +28,7 @@
 // TCP needs far less processor time per message, because one connection carries any number of calls and their frames share system
 // calls. The Client reconnects after a connection breaks, and sends calls to the next address in the meantime.
 //
-// Endpoints that begin with https:// or tcps:// use TLS; see WithTLS.
+// Endpoints that begin with https:// or tcps:// use TLS; see WithCAFile and WithTLS.
 //
 // # Temporary credentials
 //

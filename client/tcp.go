@@ -31,6 +31,7 @@ type tcpSettings struct {
 	checkers    map[string]Checker
 	useTLS      bool        // endpoints are tcps://
 	tls         *tls.Config // nil: the default
+	ca          *caFile     // nil without WithCAFile
 }
 
 // WithTCP sends the actions on messages over TCP even if all endpoints are HTTP endpoints. The Client asks the service for the TCP
@@ -89,7 +90,7 @@ func newTCPCarrier(c *Client) *tcpCarrier {
 		c.settings.useTLS = !slices.ContainsFunc(c.addresses, func(a httpAddress) bool { return !a.TLS })
 	}
 	if c.settings.useTLS {
-		dial = dialTLS(dial, c.settings.tls, c.tcpAddrs)
+		dial = dialTLS(dial, c.settings.tls, c.settings.ca, c.tcpAddrs)
 	}
 	t.checks.init(t)
 	t.pool = link.NewPool(link.Options{
@@ -116,7 +117,7 @@ func newTCPCarrier(c *Client) *tcpCarrier {
 // dialTLS wraps a dial function so that its connections use TLS. configured has the addresses that the program has
 // given; the service has named all others.
 func dialTLS(
-	dial func(context.Context, string) (net.Conn, error), config *tls.Config, configured []string,
+	dial func(context.Context, string) (net.Conn, error), config *tls.Config, ca *caFile, configured []string,
 ) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, addr)
@@ -126,6 +127,9 @@ func dialTLS(
 		cfg := new(tls.Config)
 		if config != nil {
 			cfg = config.Clone()
+		}
+		if ca != nil {
+			cfg.RootCAs = ca.current()
 		}
 		checksAdvertisedHost := cfg.ServerName == "" && !slices.Contains(configured, addr)
 		if host, _, err := net.SplitHostPort(addr); err == nil && cfg.ServerName == "" {

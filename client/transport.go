@@ -49,7 +49,11 @@ func (c *Client) newHTTPTransport() httpTransport {
 	if slices.ContainsFunc(c.addresses, func(a httpAddress) bool { return a.TLS }) {
 		t.DialContext = keepingAlerts(t.DialContext)
 	}
-	return httpTransport{&http.Client{Transport: t}, tlsDiagnosis{c.settings.tls}}
+	hc := &http.Client{Transport: t}
+	if c.settings.ca != nil {
+		hc.Transport = &caTransport{ca: c.settings.ca, template: t}
+	}
+	return httpTransport{hc, tlsDiagnosis{c.settings.tls}}
 }
 
 // roundTrip sends one form to an endpoint, and appends the body of the response to dst. An error of the type notSent

@@ -9,14 +9,15 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/bom"
 	"github.com/opencmq/cmq/internal/base/httpclient"
+	"github.com/opencmq/cmq/internal/cli/connection"
 	"github.com/opencmq/cmq/internal/cli/exit"
 )
 
@@ -44,41 +45,39 @@ func (a *App) caIsForAdmin() bool {
 	return a.Target.CA != "" && (a.CurrentCmd == nil || a.CurrentCmd.Flags().Lookup("endpoint") == nil)
 }
 
-// adminRoots returns the authorities that may sign the certificate of an admin address, or nil if no CA was given.
-func (a *App) adminRoots() (*x509.CertPool, error) {
-	file := cmp.Or(a.Target.CA, a.Env("CMQ_SERVER_CA"), a.defaultAdminCA)
+// adminRoots returns a function that gives the authorities that may now sign the certificate of an admin address, or
+// nil if no CA was given.
+func (a *App) adminRoots() (func() *x509.CertPool, error) {
+	given := cmp.Or(a.Target.CA, a.Env("CMQ_SERVER_CA"))
+	file := cmp.Or(given, a.defaultAdminCA)
 	if file == "" {
 		return nil, nil
 	}
-	roots := x509.NewCertPool()
+	base := x509.NewCertPool()
 	if !a.caIsForAdmin() { // the admin address may be a proxy with a public certificate
 		if system, err := x509.SystemCertPool(); err == nil {
-			roots = system
+			base = system
 		}
 	}
-	pem, err := os.ReadFile(file)
-	if err == nil && !roots.AppendCertsFromPEM(pem) {
-		err = fmt.Errorf("%s contains no CA certificate in PEM format", file)
+	load := func() (*x509.CertPool, error) {
+		roots := base.Clone()
+		pem, err := bom.ReadFile(file)
+		if err == nil && !roots.AppendCertsFromPEM(pem) {
+			err = fmt.Errorf("%s contains no CA certificate in PEM format", file)
+		}
+		return roots, err
 	}
+	first, err := load()
 	if err != nil && a.Target.CA != "" {
 		return nil, exit.Usagef("cannot read the CA certificate (--server-ca): %v", err)
 	}
 	if err != nil {
 		a.warnOnce(file, "cannot read the CA certificate: "+err.Error())
 	}
-	return roots, nil
-}
-
-// withRenewal adds the local node's present certificate to roots, if they came from its file. The certificate may be
-// renewed while a backup runs.
-func (a *App) withRenewal(roots *x509.CertPool) *x509.CertPool {
-	if a.Target.CA != "" || a.Env("CMQ_SERVER_CA") != "" {
-		return roots
+	if given == "" {
+		base = first // the file is the local node's certificate, and the node keeps the old one if it refuses a renewal
 	}
-	pem, _ := os.ReadFile(a.defaultAdminCA) // if the file is unreadable, the node keeps its certificate too
-	roots = roots.Clone()
-	roots.AppendCertsFromPEM(pem)
-	return roots
+	return connection.Reread(first, load, file), nil
 }
 
 // warnOnce prints the first warning about a subject.
@@ -142,12 +141,17 @@ func (o *Operator) newTransport(idleConnections int) (*http.Transport, error) {
 	given := hostOf(cmp.Or(o.firstAdmin, o.Admin))
 	t := httpclient.Transport(httpclient.Options{IdleConnections: idleConnections})
 	t.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-		dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: adminapi.DefaultTimeout}, Config: trusting(roots, hostOf(address), given)}
+		var current *x509.CertPool
+		if roots != nil {
+			current = roots()
+		}
+		config := trusting(current, hostOf(address), given)
+		dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: adminapi.DefaultTimeout}, Config: config}
 		return dialer.DialContext(ctx, network, address)
 	}
 	if roots != nil {
 		t.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
-			return o.dialPreferringTLS(ctx, address, o.App.withRenewal(roots), given)
+			return o.dialPreferringTLS(ctx, address, roots(), given)
 		}
 	}
 	return t, nil
@@ -175,17 +179,10 @@ const anyName = ""
 func trusting(roots *x509.CertPool, host, otherName string) *tls.Config {
 	verify := func(state tls.ConnectionState) error {
 		chain := state.PeerCertificates // never empty at a client
-		options := x509.VerifyOptions{Roots: roots, DNSName: host, Intermediates: x509.NewCertPool()}
-		for _, c := range chain[1:] {
-			options.Intermediates.AddCert(c)
-		}
 		if otherName == anyName || chain[0].VerifyHostname(otherName) == nil {
-			options.DNSName = otherName
+			return connection.VerifyChain(chain, roots, otherName)
 		}
-		if _, err := chain[0].Verify(options); err != nil {
-			return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
-		}
-		return nil
+		return connection.VerifyChain(chain, roots, host)
 	}
 	// verify replaces the built-in verification, which knows only one name.
 	return &tls.Config{ServerName: host, InsecureSkipVerify: true, VerifyConnection: verify}

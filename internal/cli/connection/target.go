@@ -2,13 +2,11 @@ package connection
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
-	"fmt"
+	"errors"
+	"io/fs"
 	"strings"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/base/bom"
 	"github.com/opencmq/cmq/internal/cli/exit"
 )
 
@@ -32,13 +30,12 @@ type Target struct {
 
 // Client creates a client for the given endpoints, with the target's credentials.
 func (t *Target) Client(endpoints []string, opts ...client.Option) (*client.Client, error) {
-	private, err := t.TLSConfig()
+	var caError error
+	private, err := t.tlsOptions(&caError)
 	if err != nil {
 		return nil, exit.UsageError{Text: err.Error()}
 	}
-	if private != nil {
-		opts = append(opts, client.WithTLS(private))
-	}
+	opts = append(opts, private...)
 	id, secret := t.SecretID, t.SecretKey
 	if t.RoleARN != "" {
 		opts = append(opts, client.WithWebIdentity(t.RoleARN, t.TokenFile))
@@ -46,6 +43,11 @@ func (t *Target) Client(endpoints []string, opts ...client.Option) (*client.Clie
 		id, secret, opts = "", "", append(opts, client.WithCredentials(t.Renew))
 	}
 	c, err := client.New(endpoints[0], id, secret, append(opts, client.WithEndpoints(endpoints[1:]...))...)
+	if unreadable, ok := errors.AsType[*fs.PathError](caError); ok {
+		return nil, exit.Usagef("cannot read the CA certificate (--server-ca): %v", unreadable)
+	} else if caError != nil {
+		return nil, exit.UsageError{Text: caError.Error()}
+	}
 	if err != nil {
 		text := err.Error()
 		if t.EndpointSource != "" {
@@ -65,39 +67,6 @@ func (t *Target) IsTemporary() bool { return t.RoleARN != "" || t.Renew != nil }
 // HasRole reports whether the target has a role or a token file.
 func (t *Target) HasRole() bool { return t.RoleARN != "" || t.TokenFile != "" }
 
-// TLSConfig loads the TLS files. It returns nil if none are given.
-func (t *Target) TLSConfig() (*tls.Config, error) {
-	if t.CA == "" && t.Cert == "" && t.CertKey == "" {
-		return nil, nil
-	}
-	c := new(tls.Config)
-	if t.CA != "" {
-		pem, err := bom.ReadFile(t.CA)
-		if err != nil {
-			return nil, fmt.Errorf("cannot read the CA certificate (--server-ca): %w", err)
-		}
-		c.RootCAs = x509.NewCertPool()
-		if !c.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s contains no CA certificate in PEM format", t.CA)
-		}
-	}
-	switch {
-	case t.Cert == "" && t.CertKey != "":
-		return nil, fmt.Errorf("the private key %s was given without its certificate: give both --client-cert and --client-key (or CMQ_CLIENT_CERT and "+
-			"CMQ_CLIENT_KEY)", t.CertKey)
-	case t.Cert != "" && t.CertKey == "":
-		return nil, fmt.Errorf("the certificate %s was given without its private key: give both --client-cert and --client-key (or CMQ_CLIENT_CERT and "+
-			"CMQ_CLIENT_KEY)", t.Cert)
-	case t.Cert != "":
-		pair, err := loadKeyPair(t.Cert, t.CertKey)
-		if err != nil {
-			return nil, fmt.Errorf("the client certificate %s and its key %s cannot be used: %w", t.Cert, t.CertKey, err)
-		}
-		c.Certificates = []tls.Certificate{pair}
-	}
-	return c, nil
-}
-
 // ByProtocol splits the endpoints into TCP and HTTP endpoints.
 func (t *Target) ByProtocol() (tcp, http []string) {
 	for _, e := range t.Endpoints {
@@ -108,17 +77,4 @@ func (t *Target) ByProtocol() (tcp, http []string) {
 		}
 	}
 	return tcp, http
-}
-
-// loadKeyPair is tls.LoadX509KeyPair for files that may begin with a byte order mark.
-func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, err := bom.ReadFile(certFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	key, err := bom.ReadFile(keyFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	return tls.X509KeyPair(cert, key)
 }
