@@ -62,9 +62,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	out.Memory = n.memoryBudget()
 	out.Memory.Largest = n.largestMemoryUsers(ctx)
 	out.Erasure = n.erasure(out.Site)
-	if n.certs.Client != nil {
-		out.ClientCertificateBegins, out.ClientCertificateExpires = new(n.certs.Client.NotBefore()), new(n.certs.Client.Expires())
-	}
+	n.certs.Describe(&out, table.Nodes())
 	out.ClientCertificateOptional = n.opt.ClientTLS.ClientCA != "" && !n.opt.TLSRequired
 	out.TLSOptional = n.certs.Client != nil && !n.opt.TLSRequired
 	out.WeakKey = n.hasWeakKey(table, out.Now)

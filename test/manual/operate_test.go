@@ -42,6 +42,7 @@ func TestOperate(t *testing.T) {
 	}
 	etc := t.TempDir()
 	places = append(places, "/etc/cmq", etc, "10.0.0.1 10.0.0.2 10.0.0.3", loopback.Host()+" 10.0.0.2 10.0.0.3")
+	places = append(places, "10.0.0.1, 10.0.0.2", loopback.Host()+", 10.0.0.2")
 	s := newShell(t, build(t), places...)
 	for _, l := range taken {
 		require.NoError(t, l.Close())

@@ -54,6 +54,10 @@ type State struct {
 	// if there is no certificate.
 	ClientCertificateExpires *time.Time `json:"clientCertificateExpires,omitempty"`
 	ClientCertificateBegins  *time.Time `json:"clientCertificateBegins,omitempty"`
+	// ClientCertificateCA is the first CA in tls.cert_file to expire, or nil if the certificate expires before all.
+	ClientCertificateCA *IssuingCA `json:"clientCertificateCa,omitempty"`
+	// UnnamedAddresses lists the node's addresses for clients that its certificate does not name.
+	UnnamedAddresses []UnnamedAddress `json:"unnamedAddresses,omitempty"`
 	// ClientCertificateOptional is set if the node has tls.client_ca_file, but tls.required is false.
 	ClientCertificateOptional bool `json:"clientCertificateOptional,omitempty"`
 	// TLSOptional is set if the node has a certificate, but tls.required is false.
@@ -202,6 +206,8 @@ type Peers struct {
 	Begins *time.Time `json:"certificateBegins,omitempty"`
 	// Expires is when the node's certificate expires, or nil if it has none.
 	Expires *time.Time `json:"certificateExpires,omitempty"`
+	// CA is the first CA of the node's certificate to expire, or nil if the certificate expires before all of them.
+	CA *IssuingCA `json:"certificateCa,omitempty"`
 	// AuthFailures lists the nodes with which mutual authentication fails, most likely because the secrets differ.
 	AuthFailures []AuthFailure `json:"distrust,omitempty"`
 }

@@ -23,6 +23,11 @@ import (
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 )
 
+const (
+	day     = 24 * time.Hour
+	maxDays = 36500 // a time.Duration holds less than three centuries
+)
+
 // Generator holds the options of cmq cert, and creates the certificates.
 type Generator struct {
 	Out     io.Writer // gets the paths of the files that are written
@@ -35,10 +40,10 @@ type Generator struct {
 func (c *Generator) Path(name string) string { return filepath.Join(c.Dir, name) }
 
 func (c *Generator) validity() (time.Duration, error) {
-	if c.Days < 1 || c.Days > 36500 {
-		return 0, exit.Usagef("--days must be between 1 and 36500")
+	if c.Days < 1 || c.Days > maxDays {
+		return 0, exit.Usagef("--days must be between 1 and %d", maxDays)
 	}
-	return time.Duration(c.Days) * 24 * time.Hour, nil
+	return time.Duration(c.Days) * day, nil
 }
 
 // Authority creates ca.pem and ca-key.pem. It never replaces an existing authority.
@@ -95,27 +100,6 @@ func (c *Generator) Node(id string) error {
 		return err
 	}
 	return c.write("node-"+strconv.FormatUint(number, 10), cert, key)
-}
-
-// Server issues the certificate that clients see, for the given host names and addresses.
-func (c *Generator) Server(names []string) error {
-	validity, err := c.validity()
-	if err != nil {
-		return err
-	}
-	hosts, err := ParseHosts(names)
-	if err != nil {
-		return err
-	}
-	a, err := c.loadAuthority()
-	if err != nil {
-		return err
-	}
-	cert, key, err := a.IssueServer(hosts, validity)
-	if err != nil {
-		return err
-	}
-	return c.write("server", cert, key)
 }
 
 // dnsLabel matches one label of a host name. Public host names have no underscores, but container names may.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/base/bom"
+	"github.com/opencmq/cmq/internal/base/certchain"
 )
 
 // Files names the PEM files of the server's certificate.
@@ -30,6 +31,8 @@ type loaded struct {
 	config *tls.Config
 	leaf   *x509.Certificate
 
+	firstToExpire *x509.Certificate // leaf, or one of its CAs in the same file
+
 	anyClient *tls.Config
 }
 
@@ -45,6 +48,13 @@ func (c *Certificate) Config() *tls.Config { return c.current.Load().config }
 
 // ConfigForAnyClient is Config without the demand for a client certificate.
 func (c *Certificate) ConfigForAnyClient() *tls.Config { return c.current.Load().anyClient }
+
+// Leaf returns the server's own certificate.
+func (c *Certificate) Leaf() *x509.Certificate { return c.current.Load().leaf }
+
+// FirstToExpire returns the certificate or one of its CAs, whichever expires first. It is only for warnings: clients
+// may know another certificate of that CA.
+func (c *Certificate) FirstToExpire() *x509.Certificate { return c.current.Load().firstToExpire }
 
 // Expires returns the end of the certificate's validity.
 func (c *Certificate) Expires() time.Time { return c.current.Load().leaf.NotAfter }
@@ -72,6 +82,7 @@ func (c *Certificate) Reload() (changed bool, err error) {
 		return false, fmt.Errorf("%s and %s: %w", c.files.Cert, c.files.Key, err)
 	}
 	next.leaf = cert.Leaf
+	next.firstToExpire = certchain.FirstToExpire(next.leaf, certchain.Parse(next.raw[0]))
 	if c.current.Load() != nil && time.Now().After(next.leaf.NotAfter) {
 		return false, fmt.Errorf("%s expired at %s", c.files.Cert, next.leaf.NotAfter.UTC().Format(time.RFC3339))
 	}

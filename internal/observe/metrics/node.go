@@ -277,7 +277,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		gauge(c.backupAge, max(0, c.src.Clock.Now().Sub(since).Seconds()))
 	}
 	if cert := c.src.ClientCertificate; cert != nil {
-		gauge(c.clientCertificate, cert.Expires().Sub(c.src.Clock.Now()).Hours()/24)
+		gauge(c.clientCertificate, cert.FirstToExpire().NotAfter.Sub(c.src.Clock.Now()).Hours()/24)
 	}
 	if k := c.src.Peers(); k != nil {
 		counter(c.peerBytes, k.BytesSent, "sent")
@@ -286,7 +286,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		counter(c.refused, k.Refused)
 		counter(c.lost, k.Lost)
 		if cert := c.src.PeerCertificate; cert != nil {
-			gauge(c.certificate, cert.Expires().Sub(c.src.Clock.Now()).Hours()/24)
+			gauge(c.certificate, cert.FirstToExpire().NotAfter.Sub(c.src.Clock.Now()).Hours()/24)
 		}
 	}
 }

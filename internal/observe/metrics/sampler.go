@@ -3,6 +3,7 @@ package metrics
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"slices"
 	"sync"
 	"time"
@@ -95,8 +96,8 @@ func (m *Sampler) nodeMetrics() (row history.Row) {
 	}
 	var ends []time.Time
 	for _, c := range []Certificate{m.cfg.PeerCertificate, m.cfg.ClientCertificate} {
-		if c != nil && m.countsDown(c) {
-			ends = append(ends, c.Expires())
+		if c != nil && m.countsDown(c.FirstToExpire()) {
+			ends = append(ends, c.FirstToExpire().NotAfter)
 		}
 	}
 	if len(ends) > 0 {
@@ -106,8 +107,8 @@ func (m *Sampler) nodeMetrics() (row history.Row) {
 }
 
 // countsDown reports whether api.MetricCertificateExpiresIn includes a certificate.
-func (m *Sampler) countsDown(c Certificate) bool {
+func (m *Sampler) countsDown(c *x509.Certificate) bool {
 	now := m.cfg.Clock.Now()
-	return alarm.CertificateCountsDown(c.NotBefore(), c.Expires(), now) ||
-		alarm.CertificateViolates(m.cfg.Metadata.Table().AlarmRules(), m.cfg.Self, c.Expires().Sub(now).Seconds())
+	return alarm.CertificateCountsDown(c.NotBefore, c.NotAfter, now) ||
+		alarm.CertificateViolates(m.cfg.Metadata.Table().AlarmRules(), m.cfg.Self, c.NotAfter.Sub(now).Seconds())
 }

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"context"
+	"crypto/x509"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -81,8 +82,8 @@ type Attendance interface {
 
 // Certificate is a certificate in use.
 type Certificate interface {
-	NotBefore() time.Time
-	Expires() time.Time
+	// FirstToExpire returns the certificate or one of its CAs, whichever expires first.
+	FirstToExpire() *x509.Certificate
 }
 
 // The help texts in node.go explain the fields of the following types.

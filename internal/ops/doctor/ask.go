@@ -37,28 +37,40 @@ type survey struct {
 }
 
 // gather asks the node of client, and through it the other nodes for which include returns true. unmetEncryption is the
-// level at which it reports queues that ask for encryption in vain.
-func gather(ctx context.Context, client *adminapi.Client, include func(api.NodeID) bool, unmetEncryption Level) (*survey, error) {
+// level at which it reports queues that ask for encryption in vain. endpoints are those of the user, if known.
+func gather(
+	ctx context.Context, client *adminapi.Client, include func(api.NodeID) bool, unmetEncryption Level,
+	endpoints []string,
+) (*survey, error) {
 	first, err := ask(ctx, client, url.Values{adminapi.CompareSettings: {""}})
 	if err != nil {
 		return nil, err
 	}
 	others, answered := first.others(ctx, include)
 	warnings, notices := JudgeSettings(first.state.Settings, unmetEncryption)
-	clusterWide := slices.Concat(judgeFloor(answered), compare(answered), warnings)
-	return &survey{first, others, clusterWide, append(unprotected(answered), notices...)}, nil
+	nameWarnings, nameNotices := judgeNames(answered, endpoints)
+	clusterWide := slices.Concat(judgeFloor(answered), compare(answered), warnings, nameWarnings)
+	return &survey{first, others, clusterWide, slices.Concat(unprotected(answered), notices, nameNotices)}, nil
 }
 
 // gatherAt calls gather for an admin address that a user has given.
-func gatherAt(ctx context.Context, admin *adminapi.Client, all bool, unmetEncryption Level) (*survey, error) {
+func gatherAt(
+	ctx context.Context, admin *adminapi.Client, all bool, unmetEncryption Level, endpoints []string,
+) (*survey, error) {
 	client := &adminapi.Client{URL: admin.URL, Transport: admin.Transport, Timeout: requestTimeout}
-	return gather(ctx, client, func(api.NodeID) bool { return all }, unmetEncryption)
+	return gather(ctx, client, func(api.NodeID) bool { return all }, unmetEncryption, endpoints)
 }
 
 // Running checks the node at an admin address. If all is set, it also checks every other node that this node
 // knows. The first report is about the node at the address; Running fails if that node does not answer.
-func Running(ctx context.Context, admin *adminapi.Client, all bool) ([]Report, error) {
-	found, err := gatherAt(ctx, admin, all, Warning)
+// endpoints are the addresses for clients that the user has configured, and now is this machine's time.
+func Running(
+	ctx context.Context, admin *adminapi.Client, all bool, endpoints []string, now time.Time,
+) ([]Report, error) {
+	found, err := gatherAt(ctx, admin, all, Warning, endpoints)
+	if report, ok := judgeHandshake(admin.URL, err, now); ok {
+		return []Report{report}, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +117,7 @@ type NodeAnswer struct {
 // not belong to a cluster yet.
 func Cluster(ctx context.Context, admin *adminapi.Client) (*ClusterView, error) {
 	// Scripts wait for cmq cluster status to succeed, and a client must not be able to prevent that by setting an attribute.
-	found, err := gatherAt(ctx, admin, true, Notice)
+	found, err := gatherAt(ctx, admin, true, Notice, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +129,7 @@ func Cluster(ctx context.Context, admin *adminapi.Client) (*ClusterView, error) 
 
 // Responding returns what cmq doctor --all finds, but does not wait for the nodes for which responds returns false.
 func Responding(ctx context.Context, client *adminapi.Client, responds func(api.NodeID) bool) (*ClusterView, error) {
-	found, err := gather(ctx, client, responds, Warning)
+	found, err := gather(ctx, client, responds, Warning, nil)
 	if err != nil {
 		return nil, err
 	}

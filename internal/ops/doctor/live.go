@@ -10,7 +10,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/core/liveness"
-	"github.com/opencmq/cmq/internal/observe/alarm"
 )
 
 // Thresholds for the findings about a running node.
@@ -91,10 +90,8 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	list = append(list, judgeIssuers(node, s.FailingIssuers)...)
 	list = append(list, judgeSigning(node, s.BacklogSigning)...)
 	list = append(list, judgePeers(node, s.Now, s.Peers)...)
-	if end := s.ClientCertificateExpires; certificateExpiresSoon(s.ClientCertificateBegins, end, s.Now) {
-		list = append(list, Finding{Warning, node, fmt.Sprintf("the node's TLS certificate for clients expires at %s UTC", end.UTC().Format(time.DateTime)),
-			"After that time, clients that use https:// or tcps:// cannot connect to the node.", "Replace the files tls.cert_file and tls.key_file; the node loads them within a minute."})
-	}
+	list = append(list, judgePeerCA(node, s)...)
+	list = append(list, judgeClientExpiry(node, s)...)
 	if from := s.ClientCertificateBegins; from != nil && s.Now.Before(*from) {
 		list = append(list, Finding{Warning, node, fmt.Sprintf("the node's TLS certificate for clients is not valid before %s UTC, and the node's clock shows %s UTC", from.UTC().Format(time.DateTime), s.Now.UTC().Format(time.DateTime)),
 			"Until that time, clients that use https:// or tcps:// cannot connect to the node.", "If the node's clock is wrong, correct it. Otherwise replace the files tls.cert_file and tls.key_file with a certificate that is valid now."})
@@ -132,11 +129,6 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 		list = append(list, judgeSet(fmt.Sprintf("%s, set %d", node, s.Sets[i].Set), s, &s.Sets[i], judgeAuthFailures(node, &ready, s) != nil)...)
 	}
 	return slices.Concat(list, judgeRelocations(s), judgeSite(node, s.Site), judgeClocks(node, s))
-}
-
-// certificateExpiresSoon judges a certificate as the built-in alarm does.
-func certificateExpiresSoon(begins, expires *time.Time, now time.Time) bool {
-	return expires != nil && alarm.CertificateExpiresSoon(*cmp.Or(begins, new(time.Time)), *expires, now)
 }
 
 // judgePeers reports a certificate for other nodes that expires soon.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -87,7 +88,7 @@ func (d *doctorOptions) check(cmd *cobra.Command, args []string) ([]doctor.Repor
 		if err != nil {
 			return nil, exit.UncheckedError{Err: err}
 		}
-		reports, err := doctor.Running(ctx, client, d.all)
+		reports, err := doctor.Running(ctx, client, d.all, strings.Split(d.app.Env("CMQ_ENDPOINT"), ","), time.Now())
 		if err != nil && ctx.Err() == nil {
 			err = exit.UncheckedError{Err: err}
 		}

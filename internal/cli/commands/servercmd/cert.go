@@ -39,14 +39,25 @@ func certAuthority(a *app.App) *cobra.Command {
 
 func certServer(a *app.App) *cobra.Command {
 	c := &credentials.Generator{Out: a.Stdout}
+	request := credentials.ServerRequest{Notes: a.Stderr}
 	cmd := &cobra.Command{
-		Use: "server HOST...", Short: "create the server certificate that nodes present to clients", Args: cmdline.MinArgs("HOST"),
-		Long: "Creates server.pem and server-key.pem, for tls.cert_file and tls.key_file. The CA in the same directory signs the certificate. List\n" +
-			"all host names and addresses at which clients reach the nodes; all nodes can share one certificate. Existing files are replaced. A\n" +
-			"running node loads the new files within a minute, or on SIGHUP.",
-		RunE: func(_ *cobra.Command, hosts []string) error { return c.Server(hosts) },
+		Use: "server [HOST...]", Short: "create or renew the server certificate that nodes present to clients",
+		Args: cobra.ArbitraryArgs,
+		Long: "Creates server.pem and server-key.pem, for tls.cert_file and tls.key_file. The CA in the same\n" +
+			"directory signs the certificate. List all host names and addresses at which clients reach the nodes;\n" +
+			"all nodes can share one certificate. It lasts as long as the CA, unless --days asks for less. Safari\n" +
+			"and other programs that use Apple's TLS accept at most --days 825.\n\n" +
+			"Existing files are replaced. The new certificate keeps the names of the old one, and its lifetime if\n" +
+			"that ended before the CA. A running node loads the new files within a minute, or on SIGHUP.",
+		RunE: func(cmd *cobra.Command, hosts []string) error {
+			request.Names = hosts
+			request.DefaultDays = !cmd.Flags().Changed("days")
+			return c.Server(request)
+		},
 	}
-	certFlags(cmd, c, 365)
+	certFlags(cmd, c, 0)
+	cmd.Flags().Lookup("days").Usage += "; default: as long as the CA, or as the old certificate"
+	cmd.Flags().BoolVar(&request.Only, "only", false, "drop the names of the old certificate that are not listed")
 	return cmd
 }
 

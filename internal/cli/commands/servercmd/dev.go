@@ -391,7 +391,7 @@ func (d *devCluster) certificate() (config.TLS, error) {
 			return files, err
 		}
 	}
-	return files, c.Server(hosts)
+	return files, c.Server(credentials.ServerRequest{Names: hosts, Only: true, Notes: io.Discard})
 }
 
 func (d *devCluster) path(name string) string { return filepath.Join(d.dir, name) }

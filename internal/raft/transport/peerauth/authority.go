@@ -20,10 +20,12 @@ import (
 type Authority struct {
 	cert *x509.Certificate
 	key  crypto.Signer
+
+	chain [][]byte // cert in DER, and any certificates that follow it in its file
 }
 
-// backdated is how long before its creation a certificate becomes valid. It allows for clock differences between nodes.
-const backdated = time.Hour
+// Backdated is how long before its creation a certificate becomes valid. It allows for clock differences between nodes.
+const Backdated = time.Hour
 
 // NewAuthority makes an authority, and gives its certificate and key in PEM.
 func NewAuthority(validity time.Duration) (a *Authority, cert, key []byte, err error) {
@@ -48,11 +50,24 @@ func ReadAuthority(cert, key []byte) (*Authority, error) {
 	if !ok || !pair.Leaf.IsCA {
 		return nil, fmt.Errorf("it is not a CA certificate")
 	}
-	return &Authority{pair.Leaf, signer}, nil
+	return &Authority{pair.Leaf, signer, pair.Certificate}, nil
 }
 
 // Expires returns the authority's expiry time. No certificate that it has signed is valid longer.
 func (a *Authority) Expires() time.Time { return a.cert.NotAfter }
+
+// Chain returns the authority's certificate in PEM, followed by those of its issuers if it was read with them.
+func (a *Authority) Chain() (text []byte) {
+	for _, der := range a.chain {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	}
+	return text
+}
+
+// HasSigned reports whether the authority has issued a certificate.
+func (a *Authority) HasSigned(cert *x509.Certificate) bool {
+	return cert.CheckSignatureFrom(a.cert) == nil
+}
 
 // Issue makes a certificate with its key for a node, both in PEM. It does not outlast the authority.
 func (a *Authority) Issue(name Name, validity time.Duration) (cert, key []byte, err error) {
@@ -91,7 +106,7 @@ func (a *Authority) sign(template *x509.Certificate, validity time.Duration) (ce
 		return nil, nil, err
 	}
 	now := time.Now()
-	template.NotBefore, template.NotAfter = now.Add(-backdated), now.Add(validity)
+	template.NotBefore, template.NotAfter = now.Add(-Backdated), now.Add(validity)
 	template.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
 		return nil, nil, err

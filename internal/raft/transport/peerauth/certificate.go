@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/base/bom"
+	"github.com/opencmq/cmq/internal/base/certchain"
 )
 
 // Name identifies a node in its certificate, as this URI among the subject alternative names:
@@ -62,6 +63,8 @@ type pair struct {
 	cert tls.Certificate
 	leaf *x509.Certificate
 	pool *x509.CertPool
+
+	firstToExpire *x509.Certificate // leaf or one of its CAs
 }
 
 // ReadCertificate reads a node's certificate files and checks that they match name.
@@ -109,6 +112,7 @@ func (p *pair) parse(c *Certificate) (err error) {
 		}
 		chain = append(chain, more)
 	}
+	p.firstToExpire = certchain.FirstToExpire(p.leaf, append(certchain.Parse(p.raw[2]), chain...))
 	at := time.Now()
 	if end := p.leaf.NotAfter; c.pair.Load() == nil && end.Before(at) {
 		at = end // a node may start with an expired certificate, so that it can get a new one
@@ -142,6 +146,9 @@ func (p *pair) verify(chain []*x509.Certificate, cluster string, at time.Time) (
 
 // Expires returns the end of the certificate's validity.
 func (c *Certificate) Expires() time.Time { return c.pair.Load().leaf.NotAfter }
+
+// FirstToExpire returns the certificate or one of its CAs, whichever expires first.
+func (c *Certificate) FirstToExpire() *x509.Certificate { return c.pair.Load().firstToExpire }
 
 // Begins returns the start of the certificate's validity.
 func (c *Certificate) NotBefore() time.Time { return c.pair.Load().leaf.NotBefore }
