@@ -265,6 +265,12 @@ var releaseTable = []group{
 			steps: faults("TestBalancersWithOneBadNode", "TestBalancersThroughRollingRestarts"),
 		},
 		{
+			name:  "installation",
+			shows: "three machines that follow the manual send no key or body readable, and show strangers only health",
+			needs: faultNeeds(needs{programs: []program{{name: "curl", debian: "curl"}}}), minutes: 1,
+			steps: faults("TestInstallationIsClosedToStrangers"),
+		},
+		{
 			name: "two-sites", shows: "two sites keep their guarantees through disasters, switchovers, partitions and a long outage",
 			needs: siteNeeds(needs{disk: testDisk(4, "CMQ_E2E_OUTAGE_MB")}), minutes: 7,
 			defaults: []string{
