@@ -34,7 +34,7 @@ func firstCertificate(t *testing.T, path string) *x509.Certificate {
 	return certchain.Parse(text)[0]
 }
 
-func TestRenewalKeepsTheNamesAndAChosenLifetime(t *testing.T) {
+func TestRenewalKeepsTheNamesAndLastsAsLongAsTheCA(t *testing.T) {
 	dir := t.TempDir()
 	mustRun(t, "", "cert", "ca", "--dir", dir)
 	ca := firstCertificate(t, dir+"/ca.pem")
@@ -54,8 +54,8 @@ func TestRenewalKeepsTheNamesAndAChosenLifetime(t *testing.T) {
 		{"a 10.0.0.1", "a 10.0.0.1", 0, "when its CA expires\nIf Safari"},
 		{"b A", "a b 10.0.0.1", 0, "names: a, b, 10.0.0.1 (kept)\n"},
 		{"--days 825", "a b 10.0.0.1", 825, "a (kept)"},
-		{"", "a b 10.0.0.1", 825, "825 days, like the old certificate"},
-		{"b --only", "b", 825, "names: b\n"},
+		{"", "a b 10.0.0.1", 0, "when its CA expires"},
+		{"b --only", "b", 0, "names: b\n"},
 		{"--days 9999", "b", 0, "when its CA expires"},
 		{"", "b", 0, "when its CA expires"},
 	} {
@@ -73,7 +73,7 @@ func TestRenewalKeepsTheNamesAndAChosenLifetime(t *testing.T) {
 		require.NotContains(t, notes, "Safari")
 	}
 
-	// The end of an earlier CA is no chosen lifetime.
+	// The names and the new lifetime also hold with a new CA.
 	next := t.TempDir()
 	mustRun(t, "", "cert", "ca", "--dir", next, "--days", "5000")
 	require.NoError(t, os.Rename(dir+"/server.pem", next+"/server.pem"))

@@ -23,10 +23,10 @@ import (
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 )
 
-const (
-	day     = 24 * time.Hour
-	maxDays = 36500 // a time.Duration holds less than three centuries
-)
+const day = 24 * time.Hour
+
+// MaxDays is the longest lifetime; a time.Duration holds less than three centuries. No certificate outlasts its CA.
+const MaxDays = 36500
 
 // Generator holds the options of cmq cert, and creates the certificates.
 type Generator struct {
@@ -40,8 +40,8 @@ type Generator struct {
 func (c *Generator) Path(name string) string { return filepath.Join(c.Dir, name) }
 
 func (c *Generator) validity() (time.Duration, error) {
-	if c.Days < 1 || c.Days > maxDays {
-		return 0, exit.Usagef("--days must be between 1 and %d", maxDays)
+	if c.Days < 1 || c.Days > MaxDays {
+		return 0, exit.Usagef("--days must be between 1 and %d", MaxDays)
 	}
 	return time.Duration(c.Days) * day, nil
 }

@@ -25,18 +25,13 @@ type ServerRequest struct {
 	Names []string  // host names and addresses
 	Only  bool      // drop the other names of the old certificate
 	Notes io.Writer // gets the names and the expiry of the new certificate
-
-	// DefaultDays ignores Generator.Days. The certificate then lasts as long as its CA, unless the old one was shorter.
-	DefaultDays bool
 }
 
 // Server issues the certificate that clients see. server.pem also gets the CA's certificate, so that the nodes know
 // when the CA expires.
 func (c *Generator) Server(r ServerRequest) (err error) {
-	if !r.DefaultDays {
-		if _, err := c.validity(); err != nil {
-			return err
-		}
+	if _, err := c.validity(); err != nil {
+		return err
 	}
 	if len(r.Names) > 0 {
 		r.Names, err = ParseHosts(r.Names)
@@ -71,12 +66,8 @@ func (c *Generator) renewServer(a *peerauth.Authority, r ServerRequest) error {
 	if len(hosts) == 0 {
 		return exit.Usagef("HOST is missing, and %s has no names", c.Path("server.pem"))
 	}
-	days := c.Days
-	if r.DefaultDays {
-		days = defaultDays(a, old)
-	}
 	// The lifetime that clients check begins before now, and includes its last second.
-	cert, key, err := a.IssueServer(hosts, time.Duration(days)*day-peerauth.Backdated-time.Second)
+	cert, key, err := a.IssueServer(hosts, time.Duration(c.Days)*day-peerauth.Backdated-time.Second)
 	if err != nil {
 		return err
 	}
@@ -84,7 +75,7 @@ func (c *Generator) renewServer(a *peerauth.Authority, r ServerRequest) error {
 	if err := c.install("server", cert, key); err != nil {
 		return err
 	}
-	_, err = io.WriteString(r.Notes, describeServer(certchain.Parse(cert), r, days))
+	_, err = io.WriteString(r.Notes, describeServer(certchain.Parse(cert), r))
 	return err
 }
 
@@ -104,17 +95,8 @@ func (c *Generator) oldServer() (*x509.Certificate, error) {
 	return chain[0], nil
 }
 
-// defaultDays returns the lifetime of the old certificate if it was chosen to end before its CA. Otherwise it returns
-// the maximum, which the CA shortens to its own end.
-func defaultDays(a *peerauth.Authority, old *x509.Certificate) int {
-	if old != nil && a.HasSigned(old) && old.NotAfter.Before(a.Expires()) {
-		return max(1, int(old.NotAfter.Sub(old.NotBefore).Round(day)/day))
-	}
-	return maxDays
-}
-
-// describeServer returns the notes about a new certificate, which was meant to last for days.
-func describeServer(chain []*x509.Certificate, r ServerRequest, days int) string {
+// describeServer returns the notes about a new certificate.
+func describeServer(chain []*x509.Certificate, r ServerRequest) string {
 	leaf := chain[0]
 	names := certchain.Names(leaf)
 	for i, name := range names {
@@ -124,11 +106,8 @@ func describeServer(chain []*x509.Certificate, r ServerRequest, days int) string
 	}
 	first := certchain.FirstToExpire(leaf, chain)
 	text := fmt.Sprintf("names: %s\nvalid until %s", strings.Join(names, ", "), first.NotAfter.Format(time.RFC3339))
-	switch {
-	case first != leaf:
+	if first != leaf {
 		text += ", when its CA expires"
-	case r.DefaultDays:
-		text += fmt.Sprintf(": %d days, like the old certificate; --days changes that", days)
 	}
 	if leaf.NotAfter.Sub(leaf.NotBefore) >= appleMaxDays*day {
 		text += fmt.Sprintf("\nIf Safari or other programs that use Apple's TLS will connect, add --days %d.",

@@ -47,16 +47,18 @@ func certServer(a *app.App) *cobra.Command {
 			"directory signs the certificate. List all host names and addresses at which clients reach the nodes;\n" +
 			"all nodes can share one certificate. It lasts as long as the CA, unless --days asks for less. Safari\n" +
 			"and other programs that use Apple's TLS accept at most --days 825.\n\n" +
-			"Existing files are replaced. The new certificate keeps the names of the old one, and its lifetime if\n" +
-			"that ended before the CA. A running node loads the new files within a minute, or on SIGHUP.",
+			"Existing files are replaced. The new certificate keeps the names of the old one. A running node\n" +
+			"loads the new files within a minute, or on SIGHUP.",
 		RunE: func(cmd *cobra.Command, hosts []string) error {
 			request.Names = hosts
-			request.DefaultDays = !cmd.Flags().Changed("days")
+			if !cmd.Flags().Changed("days") {
+				c.Days = credentials.MaxDays
+			}
 			return c.Server(request)
 		},
 	}
 	certFlags(cmd, c, 0)
-	cmd.Flags().Lookup("days").Usage += "; default: as long as the CA, or as the old certificate"
+	cmd.Flags().Lookup("days").Usage += "; default: as long as the CA"
 	cmd.Flags().BoolVar(&request.Only, "only", false, "drop the names of the old certificate that are not listed")
 	return cmd
 }

@@ -64,11 +64,6 @@ func (a *Authority) Chain() (text []byte) {
 	return text
 }
 
-// HasSigned reports whether the authority has issued a certificate.
-func (a *Authority) HasSigned(cert *x509.Certificate) bool {
-	return cert.CheckSignatureFrom(a.cert) == nil
-}
-
 // Issue makes a certificate with its key for a node, both in PEM. It does not outlast the authority.
 func (a *Authority) Issue(name Name, validity time.Duration) (cert, key []byte, err error) {
 	return a.sign(&x509.Certificate{
