@@ -243,9 +243,9 @@ func ExampleProducer() {
 
 // No send or publish of this client fails when one node does. A repeated one may be stored twice.
 func ExampleWithRepeatUnknown() {
-	c, err := client.New("http://10.0.0.1:7670", os.Getenv("CMQ_SECRET_ID"), os.Getenv("CMQ_SECRET_KEY"),
-		client.WithEndpoints("http://10.0.0.2:7670", "http://10.0.0.3:7670"),
-		client.WithRepeatUnknown())
+	c, err := client.New("https://10.0.0.1:7670", os.Getenv("CMQ_SECRET_ID"), os.Getenv("CMQ_SECRET_KEY"),
+		client.WithEndpoints("https://10.0.0.2:7670", "https://10.0.0.3:7670"),
+		client.WithCAFile("ca.pem"), client.WithRepeatUnknown())
 	if err != nil {
 		log.Fatal(err)
 	}
