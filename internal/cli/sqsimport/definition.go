@@ -248,6 +248,8 @@ func (p *Plan) compare(d *definition, attributes, tags map[string]string) error 
 	for _, name := range names {
 		switch want, have := d.attributes[name], attributes[name]; {
 		case d.kind.equalValues(name, want, have):
+		case have == "" && (name == archiveAttribute || !d.hasEffect(name)):
+			d.notef("in cmq, it has no %s", name)
 		case name == archiveAttribute:
 			d.notef("cmq keeps its own %s", name)
 		case !d.hasEffect(name) || name == policyAttribute && hasTLS:

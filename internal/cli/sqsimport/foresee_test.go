@@ -105,7 +105,7 @@ func TestAttributesWithoutEffectSkipNoQueue(t *testing.T) {
 		}
 		require.Equal(r, []any{"5", map[string]string{"team": "shop"}}, []any{r.to.queues["key"].attributes["DelaySeconds"], r.to.queues["key"].tags})
 		left := r.leftBehind()
-		require.Regexp(r, `(?s)names s3.amazonaws.com, arn:aws:iam::999999999999:root, whose.*own Policy.*own SqsManagedSseEnabled.*tag "team"`, left["exists"])
+		require.Regexp(r, `(?s)names s3.amazonaws.com, arn:aws:iam::999999999999:root, whose.*no Policy.*no SqsManagedSseEnabled.*tag "team"`, left["exists"])
 		require.Regexp(r, `(?s)begin with aws:.*without KmsMasterKeyId, because`, left["key"])
 		require.Contains(r, left["tag"], "without Tags")
 	})
@@ -121,5 +121,9 @@ func TestRefusedKMSKeyIsTheOnlyAttributeLeftBehind(t *testing.T) {
 		require.Equal(r, policy, r.to.queues["q"].attributes["Policy"])
 		require.NotContains(r, r.to.queues["q"].attributes, "KmsDataKeyReusePeriodSeconds")
 		require.Contains(r, r.leftBehind()["q"], "created without KmsMasterKeyId, because")
+
+		require.Empty(r, r.run()["q"].Error)
+		require.Contains(r, r.leftBehind()["q"], "in cmq, it has no KmsMasterKeyId")
+		require.NotContains(r, r.leftBehind()["q"], "keeps its own")
 	})
 }
