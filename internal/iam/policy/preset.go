@@ -37,7 +37,8 @@ func IsLaterPreset(name string) bool {
 }
 
 var presets = []Preset{
-	{Name: "consumer", Help: "receive and delete messages, and view settings; with --topic also read subscription credentials, which agents need",
+	{Name: "consumer", Help: "receive and delete messages, view settings, and read agents' whole URLs; " +
+		"with --topic also their passwords, tokens and headers",
 		classes: []Class{View, Receive}, onTopic: []Class{Credentials}},
 	{Name: "producer", Help: "send and publish messages, and view settings", classes: []Class{View, Send}},
 	{Name: Subscriber, Help: "create, change and delete subscriptions, and view settings", classes: []Class{View},
