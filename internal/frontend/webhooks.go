@@ -96,7 +96,8 @@ func (b *Backend) checkMove(old, changed *api.Subscription, s *api.SubscriptionS
 		return api.ErrUnsupported("the endpoint of a subscription with the format SNS or SNS_RAW cannot be changed; " +
 			"create a new subscription")
 	}
-	if b.CheckURL != nil && !changed.ByAgent() && b.CheckURL(changed.Endpoint) != nil {
+	isRepeated := changed.Endpoint == old.Endpoint && !old.ByAgent()
+	if b.CheckURL != nil && !changed.ByAgent() && !isRepeated && b.CheckURL(changed.Endpoint) != nil {
 		return api.ErrEndpoint // without the reason, which would reveal details of the server's network
 	}
 	if api.SameOrigin(old.Endpoint, changed.Endpoint) {

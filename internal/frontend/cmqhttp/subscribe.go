@@ -25,6 +25,9 @@ func (c *call) subscribe(ctx context.Context) error {
 		return err
 	}
 	if err := c.checkTarget(protocol, endpoint, &settings); err != nil {
+		if _, missing := c.backend().FindSubscription(ctx, subscription); missing == nil {
+			return api.ErrSubscriptionExists // a client that subscribes at each start expects this answer
+		}
 		return err
 	}
 	id, err := c.backend().Subscribe(ctx, subscription, settings)

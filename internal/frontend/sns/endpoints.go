@@ -60,7 +60,8 @@ func endpointOfRequest(protocol, endpoint string) frontend.Endpoint {
 }
 
 // readEndpoint validates the protocol and the endpoint of Subscribe. It returns a subscription that has them, and the default attributes.
-func (c call) readEndpoint(name, endpoint string) (*api.Subscription, error) {
+// exists says that the topic has this subscription already, so that its address need not be allowed.
+func (c call) readEndpoint(name, endpoint string, exists bool) (*api.Subscription, error) {
 	p, known := protocols[name]
 	switch {
 	case refusedProtocols[name] != "":
@@ -83,7 +84,7 @@ func (c call) readEndpoint(name, endpoint string) (*api.Subscription, error) {
 		return nil, invalid("Endpoint", "The URL has %s in the place of a credential. Give the whole URL.", api.Mask)
 	case frontend.CheckEndpoint(c.Limits(), p.native, s.Endpoint) != nil, !awswire.ValidText(endpoint), isURL && !strings.HasPrefix(endpoint, name+"://"):
 		return nil, invalid("Endpoint", "For the protocol %s, the endpoint must be %s, with at most %d bytes.", name, p.endpoint, c.Limits().EndpointLength)
-	case !isURL:
+	case !isURL, exists:
 		return s, nil
 	}
 	err := c.config.CheckURL(endpoint)

@@ -38,6 +38,7 @@ type rig struct {
 	client *http.Client
 
 	afterRead atomic.Pointer[func()] // see observed
+	blocked   atomic.Bool            // the node delivers to no URL
 }
 
 const (
@@ -61,7 +62,7 @@ func newRig(t *testing.T, limits ...func(*api.Limits)) *rig {
 	r.users.Grant("1", "1")
 	backend := frontend.NewBackend(fixedKey{observed{r.fake, &r.afterRead}})
 	port := cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: r.users, Quotas: r.quotas, Audit: r.audit, Logger: slog.New(slog.DiscardHandler)})
-	service := Service(Config{CheckURL: refuseInternalHosts})
+	service := Service(Config{CheckURL: r.checkURL})
 	port.AddProtocol(awscall.New(awscall.Config{Port: port.Port(), Backend: backend, Clock: c}, sqs.Service(), service))
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -81,8 +82,8 @@ func newRig(t *testing.T, limits ...func(*api.Limits)) *rig {
 	return r
 }
 
-func refuseInternalHosts(url string) error {
-	if strings.Contains(url, ".internal") {
+func (r *rig) checkURL(url string) error {
+	if r.blocked.Load() || strings.Contains(url, ".internal") {
 		return errors.New("internal host")
 	}
 	return nil

@@ -54,7 +54,7 @@ func (c call) subscribeOnce(ctx context.Context, in *subscribeInput) error {
 	if err != nil {
 		return err
 	}
-	wanted, err := c.readEndpoint(in.Protocol, in.Endpoint)
+	wanted, err := c.readEndpoint(in.Protocol, in.Endpoint, exists)
 	if err != nil {
 		return err
 	}

@@ -29,3 +29,11 @@ func TestSubscribeChecksTheEndpoint(t *testing.T) {
 	r.subscribe(topicT, "sqs", queues+"0-created-later")
 	r.subscribe(topicT, "sms", "+15555550100") // only the delivery needs a gateway
 }
+
+func TestSubscribeCanBeRepeatedAfterItsAddressWasBlocked(t *testing.T) {
+	r := newRig(t)
+	arn := r.subscribe(topicT, "https", hook)
+	r.blocked.Store(true)
+	require.Equal(t, arn, r.subscribe(topicT, "https", hook))
+	r.fails(denied, "Subscribe", to(topicT, "https", hook+"/other")...)
+}

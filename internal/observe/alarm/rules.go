@@ -9,6 +9,9 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
+// DeliveryBlocked is the built-in rule about deliveries that the nodes' configuration prevents.
+const DeliveryBlocked = "delivery-blocked"
+
 const (
 	minute = 60
 	hour   = 60 * minute
@@ -31,7 +34,8 @@ func builtIn() []*api.AlarmRule {
 		Name: "endpoint-failing", Scopes: []api.Scope{api.ScopeSubscription}, Metric: api.MetricFailing, Threshold: 5 * minute, ClearForSeconds: minute,
 		Severity: api.Warning, Advice: "See the last error with cmq subscription show, and repair the endpoint.",
 	}, {
-		Name: "delivery-blocked", Scopes: []api.Scope{api.ScopeSubscription}, Metric: api.MetricBlocked, ClearForSeconds: minute, Severity: api.Warning,
+		Name: DeliveryBlocked, Scopes: []api.Scope{api.ScopeSubscription}, Metric: api.MetricBlocked,
+		ClearForSeconds: minute, Severity: api.Warning,
 		Advice: "Correct push.allow, the mail server or the SMS gateway on every node. The messages wait until their retention ends.",
 	}, {
 		Name: "failed-messages", Scopes: []api.Scope{api.ScopeSubscription}, Metric: api.MetricFailed, ClearForSeconds: minute, Severity: api.Critical,

@@ -79,6 +79,7 @@ func Running(
 		reports = append(reports, o.report)
 	}
 	reports[0].add(found.clusterWide...)
+	reports[0].add(judgeBlockedDeliveries(found.first.state.Firing)...)
 	if s := found.first.state.Settings; s != nil && found.first.state.Waits == "" {
 		checked := "the settings that must agree between nodes and sites"
 		if len(s.Unchecked) > 0 {

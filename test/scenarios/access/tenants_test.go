@@ -115,6 +115,8 @@ func TestOnlyUsersWhoMaySubscribeSeeThePathOfAURL(t *testing.T) {
 		s.must(s.root, subscribe+"remote protocol=http agent=plant endpoint=http://"+host+path)
 		agent := s.user(s.policy("receives", "allow", "cmqtopic:ReceiveSubscriptionMessage", "*"))
 		require.Contains(t, s.call(agent, "ListSubscriptionByAgent agent=plant instance=7"), path)
+		consumer := s.user(adminapi.Grant{Policy: "consumer"})
+		require.Contains(t, s.call(consumer, "ListSubscriptionByAgent agent=plant instance=8"), path)
 	})
 }
 
@@ -130,6 +132,12 @@ func TestPushToTheAddressOfANodeIsBlocked(t *testing.T) {
 
 		_, err := s.Node(1).Router.Subscribe(s.ctx, "1", "news", "old", fixture.ToHTTP(url)) // as release 0.9.0 did
 		require.NoError(t, err)
+		repeated := s.call(s.root, "Subscribe topicName=news subscriptionName=old protocol=http endpoint="+url)
+		require.Contains(t, repeated, api.ErrSubscriptionExists.Text)
+		const move = "SetSubscriptionAttributes topicName=news subscriptionName=old newEndpoint=" + url
+		s.must(s.root, move)
+		require.Contains(t, s.call(s.root, move+"/other"), api.ErrEndpoint.Text)
+
 		s.must(s.root, "PublishMessage topicName=news msgBody=waits")
 		topic := s.CMQWithKey(1, s.root).Topic("news")
 		require.Eventually(t, func() bool {

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/ops/doctor"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
@@ -42,6 +44,11 @@ func TestDeliveryOutsidePushAllowWaitsAndRaisesAnAlarm(t *testing.T) {
 		c.publish("a", api.MessageAttributes{})
 
 		require.Equal(t, "news/hook", c.awaitAlarm("delivery-blocked").Name)
+		reports, err := doctor.Running(nodetest.Context(t), c.Node(1).AdminClient(), false)
+		require.NoError(t, err)
+		require.True(t, slices.ContainsFunc(reports[0].Findings, func(f doctor.Finding) bool {
+			return f.Level == doctor.Warning && strings.HasSuffix(f.What, "blocks the deliveries of 1 subscription")
+		}), "%v", reports)
 		s, waiting, err := c.Node(1).Router.SubscriptionAttributes(nodetest.Context(t), "1", "news", "hook")
 		require.NoError(t, err)
 		require.Equal(t, []any{int64(1), true, "refused"}, []any{waiting, s.Push.Status.Blocked, s.Push.Status.LastError})
