@@ -37,6 +37,9 @@ type Replay struct {
 
 	// SkippedGroups counts the groups whose unread messages Topic.DeleteWaiting has given up.
 	SkippedGroups int64 `param:"replaySkippedGroupNum"`
+	// SkippedGroupIDs has the first 20 of them in ascending order, or is nil. The empty id stands for the messages
+	// without a group id. It is a pointer so that Replay is comparable.
+	SkippedGroupIDs *[]string `param:"replaySkippedGroupIds"`
 }
 
 // RewindSubscription delivers the messages that were published at or after start again, to this subscription alone.

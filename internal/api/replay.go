@@ -119,6 +119,9 @@ type SkippedGroup struct {
 // MaxSkippedGroups limits the groups that one replay skips, because every snapshot lists them.
 const MaxSkippedGroups = 1000
 
+// MaxNamedSkippedGroups limits the groups that a ReplayStatus names, so that a status stays small and readable.
+const MaxNamedSkippedGroups = 20
+
 // Skips reports whether Skip is set.
 func (c *Replay) Skips() bool { return c.Skip != SkippedGroup{} }
 
@@ -278,6 +281,8 @@ type ReplayStatus struct {
 	// SkippedGroups counts the groups whose waiting messages were deleted while the replay was reading. Their unread
 	// messages count like those that the filters reject.
 	SkippedGroups int64 `json:"skippedGroups,omitempty"`
+	// SkippedGroupIDs has the first MaxNamedSkippedGroups of them, in ascending order. See SkippedGroup.ID.
+	SkippedGroupIDs []string `json:"skippedGroupIds,omitempty"`
 }
 
 // HistoryStatus describes what a topic's history has.

@@ -137,7 +137,7 @@ func TestDeletionOfAGroupSaysThatTheReplaySkipsIt(t *testing.T) {
 
 	require.Contains(t, n.said(exit.OK, "shop\n", deletion+"--waiting --group gone"),
 		"delete 2 waiting messages of the group gone and all of that group "+unread)
-	require.Regexp(t, `replay skipped groups +1\n`, n.says("subscription show events shop"))
+	require.Regexp(t, `replay skipped groups +1: gone\n`, n.says("subscription show events shop"))
 	require.Contains(t, n.says(deletion+"--waiting --no-group --yes"), unread)
 	require.Eventually(t, func() bool {
 		return strings.Contains(n.says("subscription show events shop"), "finished")

@@ -223,6 +223,7 @@ func TestCommandsSayThatAReplayWaitsForTheQuota(t *testing.T) {
 	require.Contains(t, n.says("subscription show events late -o json"), `"message quota"`)
 	require.Contains(t, status(), "replays that wait for "+reason+"\n  subscription late of topic events")
 	require.Contains(t, n.says("subscription show events late"), "other sends can then be refused")
+	require.Contains(t, n.says("subscription show events late"), "received and not deleted")
 	require.Contains(t, n.said(exit.Failure, "", "subscription delete-messages events late --waiting --yes"),
 		"cannot be deleted while the subscription replays")
 

@@ -28,13 +28,16 @@ func Replay(at *client.TopicAttributes, from, historyBegins time.Time) []string 
 // ReplayWait completes "the replay waits for" with a reason. advice has lines that say what ends the wait.
 func ReplayWait(reason string) (text string, advice []string) {
 	const (
-		consume    = "start the consumers of the subscription's queue"
+		consume = "start the consumers of the subscription's queue"
+		failing = "messages that were received and not deleted also use the room; repair their consumer, " +
+			"or find them with: cmq queue peek QUEUE --state all"
 		regardless = "before messages would expire, the replay goes on regardless, and other sends can then be refused"
 	)
 	switch reason {
 	case api.ReplayAwaitsDiskSpace:
 		return reason + ": disks are full or nearly full", []string{
 			"free some space, or " + consume + ", if it has one",
+			failing,
 			"if that queue has a rewind window, the window keeps consumed messages on the disks; " +
 				"shorten it with: cmq queue set QUEUE --rewind DURATION",
 			regardless + "; only a full disk stops it",
@@ -42,6 +45,7 @@ func ReplayWait(reason string) (text string, advice []string) {
 	case api.ReplayAwaitsQuota:
 		return reason + ": the queue's account has used nearly all of it", []string{
 			consume + ", or raise the quota of the queue's account, which may not be the topic's",
+			failing,
 			regardless,
 		}
 	case api.ReplayAwaitsEarlierMessages:

@@ -279,7 +279,7 @@ func (b *Broker) ReplayStatus(id api.ShardID) *api.ReplayStatus {
 	status := &api.ReplayStatus{
 		State: r.State, From: time.UnixMilli(r.From), Began: time.UnixMilli(b.DisplayClockOf(id).At(r.Began)),
 		Total: int64(r.Read + r.Left + r.Missed), Remaining: int64(r.Left), Accepted: int64(r.Accepted), Missed: int64(r.Missed),
-		SkippedGroups: int64(r.Skipped.Len()),
+		SkippedGroups: int64(r.Skipped.Len()), SkippedGroupIDs: r.Skipped.FirstIDs(api.MaxNamedSkippedGroups),
 	}
 	if r.HistoryBegins != 0 {
 		status.HistoryBegins = time.UnixMilli(r.HistoryBegins + 999).Truncate(time.Second)

@@ -55,6 +55,7 @@ func TestReplaySkipsALimitedNumberOfGroups(t *testing.T) {
 	restored, err := Decode(7, r.b.Encode())
 	require.NoError(t, err)
 	require.EqualValues(t, api.MaxSkippedGroups, restored.ReplayStatus(replayer).SkippedGroups)
+	require.Len(t, restored.ReplayStatus(replayer).SkippedGroupIDs, api.MaxNamedSkippedGroups)
 }
 
 func TestBytesOfSkippedGroups(t *testing.T) {

@@ -20,6 +20,14 @@ type SkippedGroups struct {
 // Len counts the groups.
 func (s SkippedGroups) Len() int { return len(s.list) }
 
+// FirstIDs returns the lowest n ids in ascending order, or all if there are fewer.
+func (s SkippedGroups) FirstIDs(n int) (ids []string) {
+	for _, g := range s.list[:min(n, len(s.list))] {
+		ids = append(ids, g.ID)
+	}
+	return ids
+}
+
 // Changes returns api.ReplayPage.Skips for a page that is read now.
 func (s SkippedGroups) Changes() uint64 { return s.changes }
 

@@ -73,6 +73,7 @@ func (c *call) replayStatus(s *api.ReplayStatus) {
 	c.number("replayMissedMsgNum", s.Missed)
 	if s.SkippedGroups > 0 {
 		c.number("replaySkippedGroupNum", s.SkippedGroups)
+		c.texts("replaySkippedGroupIds", s.SkippedGroupIDs)
 	}
 }
 

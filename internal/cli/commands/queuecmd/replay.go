@@ -1,8 +1,10 @@
 package queuecmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/notice"
+	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/settings"
 )
 
@@ -30,7 +33,8 @@ type replayView struct {
 	Accepted  int64 `json:"accepted"`
 	Missed    int64 `json:"missed"`
 
-	SkippedGroups int64 `json:"skippedGroups,omitempty"`
+	SkippedGroups   int64     `json:"skippedGroups,omitempty"`
+	SkippedGroupIDs *[]string `json:"skippedGroupIds,omitempty"`
 }
 
 // viewOfReplay returns nil if the subscription has had no replay.
@@ -70,7 +74,7 @@ func (v *replayView) rows() [][]string {
 			fmt.Sprintf("%d (expired before their delivery, or unreadable)", v.Missed)})
 	}
 	if v.SkippedGroups > 0 {
-		rows = append(rows, []string{"replay skipped groups", fmt.Sprint(v.SkippedGroups)})
+		rows = append(rows, []string{"replay skipped groups", v.skippedGroups()})
 	}
 	if v.WaitsFor != "" {
 		reason, lines := notice.ReplayWait(v.WaitsFor)
@@ -80,6 +84,18 @@ func (v *replayView) rows() [][]string {
 		}
 	}
 	return rows
+}
+
+// skippedGroups returns the number of the skipped groups, and the ids that the server has named.
+func (v *replayView) skippedGroups() string {
+	if v.SkippedGroupIDs == nil {
+		return fmt.Sprint(v.SkippedGroups)
+	}
+	ids := output.Map(*v.SkippedGroupIDs, func(id string) string { return cmp.Or(id, "(without a group id)") })
+	if int64(len(ids)) < v.SkippedGroups {
+		ids = append(ids, "...")
+	}
+	return fmt.Sprintf("%d: %s", v.SkippedGroups, strings.Join(ids, ", "))
 }
 
 func subscriptionRewind(a *app.App) *cobra.Command {
