@@ -238,6 +238,26 @@ func TestSharedQueueIsNotConfusedWithLocalQueue(t *testing.T) {
 	require.Equal(t, 404, status)
 }
 
+func TestMessagesOfASharedTopicAreDeniedWithoutAdviceToRetry(t *testing.T) {
+	s := open(t)
+	var partner adminapi.Account
+	created := s.asOperator(adminapi.ChangeAccount.Path, `{"do":"create","account":"partner"}`)
+	require.NoError(t, json.Unmarshal([]byte(created), &partner))
+	_, err := s.client.CreateTopic(t.Context(), "news", client.TopicSettings{})
+	require.NoError(t, err)
+	s.asOperator(adminapi.ChangeShare.Path,
+		`{"do":"share","topic":"news","with":"partner","as":"shared","preset":"subscriber"}`)
+	s.signIn(api.AccessKey{ID: partner.Key.ID, Secret: partner.Key.Secret})
+	s.postAccepted("new-queue", "name", "intake")
+	s.postAccepted("topic/shared/subscribe", "subscription", "mine", "protocol", "queue", "endpoint", "intake")
+
+	status, page := s.get("topic/shared/subscription/mine/failed-messages")
+	require.Equal(t, 403, status)
+	require.Contains(t, page, "belongs to another account")
+	require.NotContains(t, page, "Try again")
+	require.NotContains(t, page, api.ErrPermission.Text)
+}
+
 // TestSettingsFormKeepsConcurrentChanges checks that a form saves only the edited settings, and asks again if one of those was
 // changed concurrently.
 func TestSettingsFormKeepsConcurrentChanges(t *testing.T) {

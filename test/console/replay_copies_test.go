@@ -3,6 +3,7 @@
 package console_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -54,4 +55,33 @@ func TestDeletionOfAGroupDuringAReplayNamesItsUnreadPart(t *testing.T) {
 	s.submit(question, path+"/messages", "confirm", "s1")
 	require.NotContains(t, s.page(path+"/messages"), "poison")
 	require.Contains(t, s.page(path+"/messages"), "coupon")
+}
+
+func TestDeletionOfWaitingMessagesSaysWhichGroupsItTakes(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	s.withRewindWindow()
+	s.subscribeAbsentAgent()
+	for range 4 { // a replay goes on reading only while it has more messages than it copies ahead
+		_, err := s.client.Topic("t1").BatchPublish(t.Context(), slices.Repeat([]string{"a"}, 16),
+			client.PublishOptions{GroupID: "gone"})
+		require.NoError(t, err)
+	}
+	const path = "topic/t1/subscription/s1"
+	require.Contains(t, s.postAccepted(path+"/messages"), "all groups")
+	require.NotContains(t, s.postAccepted(path+"/messages", "waitingGroup", "gone"), "all groups")
+	require.Contains(t, s.postRefused(path+"/messages", "waitingGroup", " "), "Group ID")
+
+	s.confirm("", path, "do", "rewind", "back", "1h")
+	require.Contains(t, s.postRefused(path+"/messages"), "enter its Group ID")
+	s.confirm("s1", path+"/messages", "waitingGroup", "gnoe")
+	require.Contains(t, s.page(path), "<code>gnoe</code>")
+}
+
+func TestBlankGroupSelectsNoMessagesOfAQueue(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	s.postAccepted("new-queue", "name", "q")
+	_, page := s.get("queue/q/messages?group=+")
+	require.Contains(t, errorMessagePattern.FindString(page), "Group ID")
 }

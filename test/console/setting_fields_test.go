@@ -76,6 +76,8 @@ func TestSubscriptionGetsAnotherURLAndHeaders(t *testing.T) {
 	require.Contains(t, s.page(page), "X-Key=***")
 	_, refusal := s.post(page, "newEndpoint", "https://new.test/", "confirm", "")
 	require.Contains(t, refusal, "push-header X-Key")
+	require.Contains(t, s.postRefused(page, "newEndpoint", "https://new.test/"), "push-header X-Key", "in the review")
+	require.Contains(t, s.postRefused(page, "newEndpoint", "https://old.test/***"), "in the place of a credential")
 	change := []string{"newEndpoint", "https://new.test/", "pushHeaders", "X-Key=hunter3\nContent-Type=a/b"}
 	_, review := s.post(page, change...)
 	require.Contains(t, review, "--push-header=X-Key=SECRET")

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -19,14 +20,17 @@ func (v *pageRequest) deleteWaiting(t *topicHead) error {
 		}
 		deletion.Until = max(at.UnixMilli(), 1)
 	}
-	group := v.formValue("waitingGroup")
+	group, err := v.selectedGroup("waitingGroup")
+	if err != nil {
+		return err
+	}
 	if group != "" {
-		if !api.ValidKey(group) {
-			return api.ErrGroupID
-		}
 		deletion.GroupID = &group
 	}
 	n, err := v.applyDeletion(name, &deletion)
+	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Reason == api.ErrReplayRunning.Reason {
+		return v.localizedError("waiting.replays")
+	}
 	if err != nil {
 		return err
 	}
@@ -39,6 +43,8 @@ func (v *pageRequest) deleteWaiting(t *topicHead) error {
 	}
 	if group != "" {
 		c.Says = append(c.Says, v.t("waiting.ofGroup", group))
+	} else {
+		c.Says = append(c.Says, v.t("waiting.ofAllGroups"))
 	}
 	if deletion.SkipsUnread {
 		c.Says = append(c.Says, v.t("waiting.skipsUnread"))

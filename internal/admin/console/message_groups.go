@@ -56,14 +56,21 @@ func (v *pageRequest) GroupLink(queue, groupID string) template.URL {
 
 // groupFilter reads the group to which the message browser is restricted. It returns nil if there is no restriction.
 func (v *pageRequest) groupFilter() (*string, error) {
-	id := v.formValue("group")
-	switch {
-	case id == "" && v.formValue("ungrouped") == "":
-		return nil, nil
-	case id != "" && !api.ValidKey(id):
-		return nil, v.localizedError("bad.key", v.t("message.group"))
+	id, err := v.selectedGroup("group")
+	if err != nil || (id == "" && v.formValue("ungrouped") == "") {
+		return nil, err
 	}
 	return &id, nil
+}
+
+// selectedGroup reads a group id from a field that may be empty. It refuses a field with only white space, which
+// would otherwise select all groups.
+func (v *pageRequest) selectedGroup(field string) (string, error) {
+	id := v.formValue(field)
+	if v.r.FormValue(field) != "" && !api.ValidKey(id) {
+		return "", v.localizedError("bad.key", v.t("message.group"))
+	}
+	return id, nil
 }
 
 // messageKeys reads the group id, the deduplication id and the priority from a form that sends or publishes a message.

@@ -243,7 +243,7 @@ func (v *pageRequest) showError(err error) {
 		if status == http.StatusServiceUnavailable { // the change may have been made, and a proxy would repeat a 503
 			status = http.StatusBadGateway
 		}
-	case errors.As(err, &denied):
+	case errors.As(err, &denied), refusal.Is(api.ErrPermission):
 		status, key = http.StatusForbidden, "error.denied"
 	case refusal.Is(api.ErrQueueNotExist):
 		status, key = http.StatusNotFound, "error.noQueue"

@@ -68,5 +68,5 @@ func (v *pageRequest) errorText(err error) string {
 	if p.Format == "" { // see plain_texts.go
 		return v.catalog.translate(p.Text)
 	}
-	return v.catalog.phrase(p)
+	return strings.TrimPrefix(v.catalog.phrase(p), api.ErrPermission.Text+": ") // it means nothing outside CMQ's API
 }

@@ -273,6 +273,11 @@ func (v *pageRequest) setSubscription(t *topicHead) error {
 		changed.Push.QueueDelay = *settings.QueueDelay
 		f.notices = func() []string { return v.subscriptionDelayNotices(t, &changed) }
 	}
+	if f.err == nil && !v.confirming() {
+		if err := v.applySubscriptionTo(v.config.Backend.DryRun(), t.Name+"/"+s.Name, settings); err != nil {
+			return err
+		}
+	}
 	return f.review(subscriptionLabel(s.Name, s.Destination()), command, func() error {
 		err := v.applySubscription(t.Name+"/"+s.Name, settings)
 		if err == nil && clears {
@@ -286,11 +291,15 @@ func (v *pageRequest) setSubscription(t *topicHead) error {
 }
 
 func (v *pageRequest) applySubscription(name string, settings api.SubscriptionSettings) error {
+	return v.applySubscriptionTo(v.config.Backend, name, settings)
+}
+
+func (v *pageRequest) applySubscriptionTo(b *frontend.Backend, name string, settings api.SubscriptionSettings) error {
 	return v.authorizedCall(frontend.SetSubscriptionAttributes, name, func(ctx context.Context, to frontend.Target) error {
-		if err := v.config.Backend.CompleteSubscription(ctx, to, &settings, settings.Table(), v.r.Host); err != nil {
+		if err := b.CompleteSubscription(ctx, to, &settings, settings.Table(), v.r.Host); err != nil {
 			return err
 		}
-		return v.config.Backend.SetSubscriptionAttributes(ctx, to, settings)
+		return b.SetSubscriptionAttributes(ctx, to, settings)
 	})
 }
 
