@@ -44,7 +44,7 @@ func TestDeliveryOutsidePushAllowWaitsAndRaisesAnAlarm(t *testing.T) {
 		c.publish("a", api.MessageAttributes{})
 
 		require.Equal(t, "news/hook", c.awaitAlarm("delivery-blocked").Name)
-		reports, err := doctor.Running(nodetest.Context(t), c.Node(1).AdminClient(), false)
+		reports, err := doctor.Running(nodetest.Context(t), c.Node(1).AdminClient(), false, nil, time.Now())
 		require.NoError(t, err)
 		require.True(t, slices.ContainsFunc(reports[0].Findings, func(f doctor.Finding) bool {
 			return f.Level == doctor.Warning && strings.HasSuffix(f.What, "blocks the deliveries of 1 subscription")
