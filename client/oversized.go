@@ -22,7 +22,8 @@ func checkFrameSize(action string, r *wire.Request) error {
 		e.Reason = "msg_size"
 	}
 	e.Action = action
-	e.Message += fmt.Sprintf(": the request has about %d bytes; a TCP request may have %d, and its messages %d in total",
+	e.Message += fmt.Sprintf(
+		": the request has about %d bytes; a TCP request may have %d, and its messages %d in total",
 		size, wire.MaxRequest, maxBatchBytes)
 	return e
 }

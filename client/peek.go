@@ -14,7 +14,7 @@ const (
 	StateDead     = "dead"     // it is on its way to the dead-letter queue
 	StateDeleted  = "deleted"  // a rewind can bring it back
 	StatePrepared = "prepared" // it is a prepared message that is neither committed nor rolled back
-	StateFailed   = "failed"   // its subscription has given it up, and keeps it for another retention; see Topic.RedriveFailed
+	StateFailed   = "failed"   // its subscription keeps it after giving it up; see Topic.RedriveFailed
 	StateAll      = "all"      // only in PeekOptions: messages in any state
 )
 

@@ -95,7 +95,7 @@ type PushSettings struct {
 	Rate        *int    `param:"rateLimit"`           // maximum deliveries per second, up to 100,000; 0: unlimited
 	Concurrency *int    `param:"concurrency"`         // maximum concurrent deliveries, up to 1000; 0: the service's default
 	Ordered     *bool   `param:"ordered"`             // one delivery at a time, in order of publishing; a failing delivery blocks the later ones
-	Paused      *bool   `param:"paused"`              // nothing is delivered; in the topic's account, the retention stops
+	Paused      *bool   `param:"paused"`              // no deliveries; in the topic's account, the retention stops
 	DeadLetter  *string `param:"deadLetterQueueName"` // queue of the same account for messages that exhaust their retries; "": see StateFailed
 	CA          *string `param:"ca"`                  // PEM certificates, the only ones trusted for an https endpoint; "": the service's default
 	Agent       *string `param:"agent"`               // name of the agent that delivers the messages, see Agent; "": the service delivers them

@@ -580,8 +580,8 @@ type Message struct {
 	Order        uint64           // of a receive from a group: see OrderOf
 	Salt         IDSalt           `json:"-"` // IDSalts.Of(ID); a set does not know it, and only push.Do sets it
 
-	// Uncounted is the part of the time since Enqueued that does not count towards the age of a subscription's delivery:
-	// pauses, waits behind a replay, and the time before a redrive.
+	// Uncounted is the part of the time since Enqueued that does not count towards the age of a subscription's
+	// delivery: pauses, waits behind a replay, and the time before a redrive.
 	Uncounted time.Duration `json:",omitempty"`
 }
 

@@ -85,7 +85,8 @@ func (m *Machine) mayDeadLetterFailed(s *shard) bool {
 	if a, _, _ := m.b.Attributes(s.id); a.DeadLetter.Queue == 0 {
 		return false
 	}
-	return m.isOutbox(s.id) || m.b.TransferCount(s.id) < shortTransferList // an outbox has its whole backlog on that list
+	// An outbox has its whole backlog on that list.
+	return m.isOutbox(s.id) || m.b.TransferCount(s.id) < shortTransferList
 }
 
 // isOutbox reports whether a shard belongs to a subscription that delivers to a queue.

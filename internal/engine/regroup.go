@@ -16,7 +16,8 @@ const regroupRetry = 100
 // batch of them, proposes a ChangeDelay, and continues when that is applied. A next leader finds the remaining ones in the state.
 //
 // That stores the messages again, so it needs the room that a send needs. Without room, the leader releases their lanes
-// instead. Consumers then get the messages in the order of their due times, without priority, fair share or group limit.
+// instead. Consumers then get the messages in the order of their due times, without priority, fair share or
+// group limit.
 type regrouping struct {
 	next   alarm
 	busy   bool // messages are being read, their call is in flight, or it has failed

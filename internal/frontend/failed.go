@@ -42,7 +42,8 @@ func (b *Backend) ChangeFailed(ctx context.Context, t Target, c FailedChange) (d
 		call.From = api.ShardPosition{Lane: look.From.Lane, Seq: look.From.Seq}
 	}
 	audit := t.caller.Audit.recordCall(&t, call, func(*api.Reply, error) {}, idsInFilter(&c.Filter)...)
-	changed, err := followForPayload[api.FailedChanged](ctx, b, api.Request{Shard: shard, Call: call, By: t.caller.traceCaller()})
+	request := api.Request{Shard: shard, Call: call, By: t.caller.traceCaller()}
+	changed, err := followForPayload[api.FailedChanged](ctx, b, request)
 	audit(nil, err)
 	if len(call.Spans) > 0 {
 		changed.Next = done.Next

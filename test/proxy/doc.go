@@ -3,6 +3,6 @@
 //
 //	go test -tags integration ./test/proxy
 //
-// The tests change only addresses and file names in a recipe. All three nodes of a recipe are the same process, or fakes
-// that show which requests a proxy repeats. test/faults runs the recipes against nodes that fail.
+// The tests change only addresses and file names in a recipe. All three nodes of a recipe are the same process, or
+// fakes that show which requests a proxy repeats. test/faults runs the recipes against nodes that fail.
 package proxy

@@ -71,7 +71,8 @@ func (v *pageRequest) subscriptionNotices(t *topicHead, name string) []string {
 	if err != nil {
 		return nil
 	}
-	return append(v.smallQueueNotices(row.Subscription, t.MaxMsgSize), v.subscriptionDelayNotices(t, row.Subscription)...)
+	notices := v.smallQueueNotices(row.Subscription, t.MaxMsgSize)
+	return append(notices, v.subscriptionDelayNotices(t, row.Subscription)...)
 }
 
 // stored returns the number of messages to which the retention applies.

@@ -114,7 +114,8 @@ func (h *membershipHandlers) validateNodeChange(c *adminapi.NodeChange) error {
 	switch {
 	case c.Do == "add" && h.RunsAlone:
 		return adminapi.Errorf(adminapi.CodeConflict, "this node has no cluster secret, so it accepts no other node: "+
-			"run cmq cluster secret /etc/cmq/cluster.secret, set cluster.secret_file to that file, and restart the node")
+			"run cmq cluster secret /etc/cmq/cluster.secret, set cluster.secret_file to that file, "+
+			"and restart the node")
 	case c.Do == "add":
 		for _, o := range table.Nodes() {
 			if c.Peer != "" && o.Peer == c.Peer {

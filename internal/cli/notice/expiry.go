@@ -88,7 +88,8 @@ func (c Change) describe(ctx context.Context, subject string, b *expiry.Backlog,
 		return nil
 	}
 	f := b.Forecast(ctx, c.Now(), c.Retention)
-	text := fmt.Sprintf("%s has %d message(s), and keeps each for %s", subject, f.Messages, output.Duration(c.Retention))
+	text := fmt.Sprintf("%s has %d message(s), and keeps each for %s",
+		subject, f.Messages, output.Duration(c.Retention))
 	if f.AtOnce > 0 {
 		text += fmt.Sprintf("; up to %d expire at once", f.AtOnce)
 	}

@@ -25,7 +25,7 @@ func newProver(cfg Config) *peerauth.Authenticator {
 	return peerauth.New(ring, cfg.Certificate)
 }
 
-// HasCredentials reports whether the node has a cluster secret or a certificate with which it authenticates to its peers.
+// HasCredentials reports whether the node has a cluster secret or a certificate for its peers.
 func (n *Network) HasCredentials() bool { return n.cfg.Secret != nil || n.cfg.Certificate != nil }
 
 // CheckCredentials returns an error if the node has no credentials, and does not run alone. Call it when the node's
@@ -79,7 +79,8 @@ func AdviceWithoutCredentials(id *datadir.Identity) string {
 	case id.Private || len(id.SpokeTLS) > 0:
 		return rule + "This node has done so before: set cluster.secret_file or peer.cert_file again, as on the others"
 	}
-	return rule + "So " + create + AdviceBeforeUpgrade + ". If the other nodes are gone for good, only this one needs it"
+	return rule + "So " + create + AdviceBeforeUpgrade +
+		". If the other nodes are gone for good, only this one needs it"
 }
 
 // AuthProblems describes the failed authentications between this node and its peers, or returns "" if there are none.

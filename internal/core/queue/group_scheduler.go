@@ -10,9 +10,9 @@ import (
 // schedule is the state with which a shard chooses the group that a receive serves next.
 //
 // A turn is a sequence number that a group gets when it becomes ready, and again each time it is served. A group's rank is its turn
-// plus turnsPerLock for each message of its group.load. Each priority has a list of its ready groups, ordered by rank. So the
-// group with the fewest messages in flight usually gets the next free consumer. Unlike a strict order by messages in flight, the
-// rank lets no group wait for ever behind a long lock.
+// plus turnsPerLock for each message of its group.load. Each priority has a list of its ready groups, ordered by rank.
+// So the group with the fewest messages in flight usually gets the next free consumer. Unlike a strict order by
+// messages in flight, the rank lets no group wait for ever behind a long lock.
 //
 // A group that has lost its place because its message failed would wait for all other groups again. Such groups are also in a list of
 // retries, from which a receive with api.Receive.RetriesFirst takes half of a priority's deliveries.

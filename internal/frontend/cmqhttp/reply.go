@@ -137,7 +137,8 @@ func (c *call) unix(name string, t time.Time) { c.number(name, max(0, t.Unix()))
 // on that status. On any other status, proxies and all clients that can fail over do so. "Retry-After: 0" makes some clients retry
 // by themselves, and closing the connection lets a client behind a load balancer reach another node.
 //
-// Clients of API 3.0 read an error only with status 200. They get 503 only behind an HTTP proxy, which then tries another node.
+// Clients of API 3.0 read an error only with status 200. They get 503 only behind an HTTP proxy, which then
+// tries another node.
 func (c *call) send(flush bool) error {
 	c.sent = true
 	c.count()

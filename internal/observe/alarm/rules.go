@@ -39,7 +39,8 @@ func builtIn() []*api.AlarmRule {
 		Advice: "Correct push.allow, the mail server or the SMS gateway on every node. The messages wait until their retention ends.",
 	}, {
 		Name: "failed-messages", Scopes: []api.Scope{api.ScopeSubscription}, Metric: api.MetricFailed, ClearForSeconds: minute, Severity: api.Critical,
-		Advice: "Remove the cause that cmq subscription peek shows, and run cmq subscription redrive before the messages expire.",
+		Advice: "Remove the cause that cmq subscription peek shows, " +
+			"and run cmq subscription redrive before the messages expire.",
 	}, {
 		Name: "messages-lost", Scopes: backlogs, Metric: api.MetricLost, Severity: api.Critical,
 		Advice: "See the reason with cmq queue show or cmq subscription show. A dead-letter queue keeps messages that cannot be delivered.",
@@ -50,7 +51,8 @@ func builtIn() []*api.AlarmRule {
 	}, {
 		Name: "paused-messages", Scopes: backlogs, Metric: api.MetricPaused, Threshold: hour, ClearForSeconds: minute,
 		Severity: api.Warning,
-		Advice:   "Deliveries are paused, and the backlog can fill the disks. Run cmq queue resume or cmq subscription resume.",
+		Advice: "Deliveries are paused, and the backlog can fill the disks. " +
+			"Run cmq queue resume or cmq subscription resume.",
 	}, {
 		Name: "messages-expiring", Scopes: backlogs, Metric: api.MetricExpiresIn, Below: true, Threshold: day, ClearForSeconds: minute, Severity: api.Critical,
 		Advice: "Consume or move the messages, or raise the retention. Otherwise they are lost.",

@@ -28,7 +28,8 @@ func (b *Backlog) Loss(ctx context.Context, now time.Time, period time.Duration)
 }
 
 // SubscriptionLifetime returns the age at which a subscription deletes messages under a topic's retention. It is longer
-// with a dead-letter queue, which gets the messages that have only just expired. Failed messages do not go there by age.
+// with a dead-letter queue, which gets the messages that have only just expired. Failed messages do not go there by
+// age.
 func SubscriptionLifetime(retention time.Duration, hasDeadLetterQueue bool, failed int64) time.Duration {
 	var s api.Subscription
 	if hasDeadLetterQueue && failed == 0 {

@@ -70,7 +70,8 @@ func start(t *testing.T, name string, args ...string) <-chan struct{} {
 	}
 	require.NoError(t, err, "install the Debian package %s, as .ci/run does", name)
 	cmd := exec.CommandContext(t.Context(), path, args...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // SIGKILL would leave the workers of nginx running
+	// SIGKILL would leave the workers of nginx running.
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Stderr = t.Output()
 	require.NoError(t, cmd.Start())
 	exited := make(chan struct{})

@@ -184,7 +184,8 @@ type failedRunner struct {
 }
 
 const failedHelp = "\n\n" +
-	"A subscription without a dead-letter queue keeps the messages that it gives up for another retention period. See them with:\n" +
+	"A subscription without a dead-letter queue keeps the messages that it gives up " +
+	"for another retention period. See them with:\n" +
 	"cmq subscription peek --state failed. If the command is interrupted, run it again for the remaining messages.\n" +
 	"TIME is a time such as 2026-01-31T12:00:00Z, Unix seconds, or a duration before now, such as 2h."
 

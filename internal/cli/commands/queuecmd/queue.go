@@ -24,7 +24,9 @@ import (
 func Queue(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "queue", Short: "manage queues, search their messages, and redrive dead letters"}
 	cmd.AddCommand(queueCreate(a), queueList(a), queueShow(a), queueSet(a), queueDelete(a), queueRewind(a), queueClear(a),
-		queuePause(a, "pause", "pause a queue's deliveries; sends are accepted, long polls wait, and the retention stops", "paused", (*client.Queue).Pause),
+		queuePause(a, "pause",
+			"pause a queue's deliveries; sends are accepted, long polls wait, and the retention stops",
+			"paused", (*client.Queue).Pause),
 		queuePause(a, "resume", "resume the deliveries of a paused queue", "resumed", (*client.Queue).Resume))
 	a.TargetFlags(cmd.Commands()...)
 	return cmdline.Group(cmd)

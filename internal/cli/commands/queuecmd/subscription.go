@@ -33,7 +33,9 @@ func Subscription(a *app.App) *cobra.Command {
 			"give the destination, such as 'queue invoices' or https://example.com.",
 	}
 	cmd.AddCommand(subscriptionCreate(a), subscriptionList(a), subscriptionShow(a), subscriptionSet(a), subscriptionDelete(a),
-		subscriptionPause(a, "pause", "pause a subscription's deliveries; the retention stops, unless another account owns the topic", "paused", true),
+		subscriptionPause(a, "pause",
+			"pause a subscription's deliveries; the retention stops, unless another account owns the topic",
+			"paused", true),
 		subscriptionPause(a, "resume", "resume delivery after a pause", "resumed", false), subscriptionClearTags(a), subscriptionTest(a), subscriptionTestPolicy(a),
 		subscriptionRewind(a))
 	a.TargetFlags(cmd.Commands()...)

@@ -27,8 +27,8 @@ type Config struct {
 	// listeners trust every client that can reach them. An unspecified address stands for all addresses of this machine.
 	// ClusterAddrs may be nil.
 	ClusterAddrs func() []netip.AddrPort
-	// NodeHosts returns the IP addresses and host names of the cluster's nodes. Like the addresses of this machine, they
-	// are refused on every port unless Allow has them. NodeHosts may be nil.
+	// NodeHosts returns the IP addresses and host names of the cluster's nodes. Like the addresses of this machine,
+	// they are refused on every port unless Allow has them. NodeHosts may be nil.
 	NodeHosts func() []string
 	// Clock decides when the names of NodeHosts are resolved again. If it is nil, the real clock is used.
 	Clock clock.Clock
