@@ -30,7 +30,7 @@ func Agent(a *app.App) *cobra.Command {
 		Long: "Runs in a network that the cluster cannot reach, and pushes messages of topics to URLs in that network, until Ctrl-C or SIGTERM. The\n" +
 			"agent accepts no connections: it connects to the cluster's endpoints. It delivers for the subscriptions that name it with --agent:\n\n" +
 			"  cmq subscription create TOPIC NAME --http http://10.20.0.7/paid --agent plant\n" +
-			"  cmq agent --name plant --push-allow 10.20.0.0/16 --endpoint http://cmq.example.com:7670\n\n" +
+			"  cmq agent --name plant --push-allow 10.20.0.0/16 --endpoint https://cmq.example.com:7670\n\n" +
 			"The access key must belong to the account that owns the topics. Nothing is delivered to addresses outside --push-allow. Agents with\n" +
 			"the same name share the work; if one fails, the others take over within 30s.\n" +
 			"Settings come from --config, environment variables and flags, and SIGHUP reloads them. docs/reference/configuration.md describes all\n" +
