@@ -76,7 +76,8 @@ func Start(t testing.TB, options ...Option) *Server {
 func defaults() node.Options {
 	const day = 24 * time.Hour
 	return node.Options{
-		ID: 1, Cluster: "test", Version: "cmqtest", ClockSkew: 2 * time.Hour, KeepUsage: 90 * day, KeepAudit: 90 * day,
+		ID: 1, Cluster: "test", Version: "cmqtest", ClockSkew: 15 * time.Minute,
+		KeepUsage: 90 * day, KeepAudit: 90 * day,
 		PushAllow: []string{"127.0.0.0/8", "::1"}, PushPerHost: 256, TestServer: node.TestServer{SharesProcess: true},
 	}
 }

@@ -268,5 +268,8 @@ func host(client netip.AddrPort) string {
 
 // RecordAuthFailure records a request that was refused because its signature was invalid or missing.
 func (n *AuditBuffer) RecordAuthFailure(from netip.AddrPort, key string, why *api.Error) {
+	if why.Equal(api.ErrSignature) {
+		why = api.ErrSignature // without the times, so that equal refusals share a record
+	}
 	n.RecordRefusal(api.AuditCount{Key: key[:min(len(key), api.MaxTemporaryID)], Address: host(from), Action: "Sign", Refusal: why.Text})
 }

@@ -268,7 +268,8 @@ func (v *Verifier) checkSigV4Time(s *sigV4) error {
 		return &SigV4Error{SignatureExpired, fmt.Sprintf("Signature expired: the presigned URL was valid until %s.", s.time.Add(s.expires).Format(sigV4Time))}
 	case window > 0 && (age < -window || s.expires == 0 && age > window):
 		// Some SDKs correct their clock when the message begins with these words.
-		return &SigV4Error{SignatureExpired, fmt.Sprintf("Signature expired: the request is dated %s, and the server's time is %s. They may differ by at most %s. "+
+		return &SigV4Error{SignatureExpired, fmt.Sprintf("Signature expired: the request is dated %s, "+
+			"and the server's time is %s. They may differ by at most %s (auth.clock_skew). "+
 			"For tests with a frozen clock, cmq dev --any-aws-key accepts any date.",
 			s.time.Format(sigV4Time), now.UTC().Format(sigV4Time), window)}
 	}

@@ -56,7 +56,7 @@ func TestSignedHeaders(t *testing.T) {
 		"empty":       replace("90633b6811f0a6d15e49ed878b5a9feef3ff0995e1033e4b62f7a3e3520489dc", ""),
 		"payload off": func(_ *HeaderRequest, h http.Header) { h.Set("X-TC-Content-SHA256", "UNSIGNED-PAYLOAD") },
 	} {
-		require.Equal(t, api.ErrSignature, verify(change), name)
+		require.True(t, verify(change).Equal(api.ErrSignature), name)
 	}
 	require.Equal(t, api.ErrKeyUnknown, verify(replace("AKIDexample", "AKIDother")))
 }

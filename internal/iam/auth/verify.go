@@ -75,9 +75,9 @@ type Config struct {
 	AnyKey string
 }
 
-// DefaultWindow is the default for the allowed clock skew between client and server. CMQ documents no value; other services with
-// this signature allowed two hours.
-const DefaultWindow = 2 * time.Hour
+// DefaultWindow is the default for the allowed clock skew between client and server, and so for how long a captured
+// request can be repeated. It is the limit of AWS; CMQ documents none.
+const DefaultWindow = 15 * time.Minute
 
 // Request holds the parts of a request that the signature covers.
 type Request struct {
@@ -164,7 +164,9 @@ func (v *Verifier) conclude(id []byte, cached *cachedKey, known, valid bool, tim
 	case !inWindow && v.clockIsWrong():
 		return nil, api.ErrTryAnotherNode
 	case !inWindow:
-		return nil, api.ErrSignature
+		return nil, api.ErrSignature.Because("the request's timestamp is %d, and the server's time is %d; "+
+			"they may differ by at most %d seconds (auth.clock_skew)",
+			timestamp, v.config.Clock().Unix(), int64(v.config.Window/time.Second))
 	case !known:
 		return nil, v.refuseMissing(string(id), api.ErrKeyUnknown)
 	case !valid:

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"fmt"
 	"net/url"
 	"strings"
 	"testing"
@@ -252,13 +253,17 @@ func TestSignatureMethods(t *testing.T) {
 func TestWindow(t *testing.T) {
 	now := time.Unix(1700000000, 0)
 	v := NewVerifier(Config{Keys: testKeys(), Window: DefaultWindow, Clock: func() time.Time { return now }})
-	for shift, want := range map[time.Duration]bool{0: true, 7200 * time.Second: true, 7201 * time.Second: false, -7200 * time.Second: true, -7201 * time.Second: false} {
-		now = time.Unix(1700000000, 0).Add(shift)
-		if _, err := v.Verify(signed("POST", local, "/")); (err == nil) != want || err != nil && err != api.ErrSignature {
+	for shift, accepted := range map[int64]bool{0: true, 900: true, 901: false, -900: true, -901: false} {
+		now = time.Unix(1700000000+shift, 0)
+		_, err := v.Verify(signed("POST", local, "/"))
+		times := fmt.Sprintf("timestamp is 1700000000, and the server's time is %d", now.Unix())
+		refused := err.Equal(api.ErrSignature) && strings.Contains(err.Text, times)
+		if (err == nil) != accepted || refused == accepted {
 			t.Errorf("%v: %v", shift, err)
 		}
 	}
-	if _, err := v.Verify(request("POST", local, "/", "Timestamp=18446744073709551615", "Nonce=1", "SecretId=x", "Signature=x")); err != api.ErrSignature {
+	last := request("POST", local, "/", "Timestamp=18446744073709551615", "Nonce=1", "SecretId=x", "Signature=x")
+	if _, err := v.Verify(last); !err.Equal(api.ErrSignature) {
 		t.Errorf("last time stamp: %v", err)
 	}
 }

@@ -296,7 +296,7 @@ func Default() Config {
 		Peer:     Peers{Listener: Listener{Addr: "127.0.0.1:7672"}},
 		Admin:    Listener{Addr: "127.0.0.1:7673"},
 		Console:  Console{Path: "/console/", KeySignIn: "on"},
-		Auth:     Auth{ClockSkew: 2 * time.Hour, UnsignedAdmin: "owner"},
+		Auth:     Auth{ClockSkew: 15 * time.Minute, UnsignedAdmin: "owner"},
 		Log:      Log{Level: "info", Format: "auto"},
 		Storage:  Storage{SegmentBytes: 64 << 20, CacheBytes: 32 << 20, FetchRate: 64 << 20, ScrubRate: 8 << 20, ScrubPause: 10 * time.Minute, DirectWrites: "on", Encryption: "auto"},
 		Push:     Push{HostConnections: 512, SignForQueues: "on", SMTPTLS: "starttls", SMSContentType: "application/json"},

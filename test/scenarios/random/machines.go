@@ -80,7 +80,7 @@ func (r *run) configure(o *node.Options) {
 	o.TestServer.InitialLevel = r.initialLevel
 	o.Spread = true
 	o.Issuers = []oidc.Config{r.issuer}
-	o.ClockSkew = 2 * time.Hour // the default, with which the nodes compare their clocks
+	o.ClockSkew = 2 * time.Hour // the limit with which the nodes compare their clocks
 	if os.Getenv("CMQ_RANDOM_LOG") != "nodes" {
 		nodetest.Quiet(o)
 	}

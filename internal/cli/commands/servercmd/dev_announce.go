@@ -134,7 +134,7 @@ func (d *devCluster) writeCurlExamples(b *strings.Builder, endpoint string) erro
 		return err
 	}
 	defer c.Close()
-	b.WriteString("Signed requests, valid for the next two hours:\n\n")
+	b.WriteString("Signed requests, valid for the next 15 minutes:\n\n")
 	for _, call := range [][]client.Param{
 		{{Name: "CreateQueue"}, {Name: "queueName", Value: "hello-curl"}},
 		{{Name: "SendMessage"}, {Name: "queueName", Value: "hello-curl"}, {Name: "msgBody", Value: "Hello, world"}},
