@@ -38,6 +38,7 @@ type function struct {
 	d      *dispatcher
 	source lambda.Source
 	api    *lambda.API
+	users  *runtimeUsers
 
 	stopServing   func()
 	stopProcesses func()
@@ -46,7 +47,7 @@ type function struct {
 
 // openFunction serves the Runtime API, and starts the processes if there is a command. They stop being restarted when ctx ends.
 func openFunction(ctx context.Context, d *dispatcher) (*function, error) {
-	f := &function{LambdaConfig: d.config.Lambda, d: d}
+	f := &function{LambdaConfig: d.config.Lambda, d: d, users: newRuntimeUsers(d.logf)}
 	if d.settings.FIFO && (f.BatchSize > sqsclient.MaxBatchEntries || f.Window > 0) {
 		return nil, exit.Usagef("%s is a FIFO queue, so --batch-size can be at most %d, and --batch-window cannot be used", d.q.Name(), sqsclient.MaxBatchEntries)
 	}
@@ -58,7 +59,7 @@ func openFunction(ctx context.Context, d *dispatcher) (*function, error) {
 	f.source.Account, _, _ = api.ParseARN(f.source.ARN, "sqs")
 	arn := "arn:aws:lambda:" + f.Region + ":" + f.source.Account + ":function:" + f.Name
 	f.api = lambda.NewAPI(arn, func(err error) { d.logf("the handler could not start: %s", errorText(err)) })
-	f.stopServing = serve(f.Listener, f.api.Handler(nil))
+	f.stopServing = f.users.serve(f.Listener, f.api.Handler(nil))
 	running, stop := context.WithCancel(d.killCtx)
 	f.stopProcesses = stop
 	if d.config.Command == "" {

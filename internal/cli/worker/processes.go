@@ -72,7 +72,7 @@ func (f *function) runProcess(ctx context.Context) (invoked bool, cause error) {
 		end(errTerminated)
 		<-exited
 	}}
-	defer serve(listener, f.api.Handler(process))()
+	defer f.users.serve(listener, f.api.Handler(process))()
 
 	cmd := shell.Command(alive, f.d.config.Command)
 	cmd.Env = f.environment(listener.Addr().String())

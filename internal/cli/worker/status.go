@@ -117,7 +117,12 @@ func (s *status) writeMetrics(w io.Writer, queue string, isHealthy bool) {
 
 // serve serves HTTP until the returned function is called, which closes the listener and all connections.
 func serve(listener net.Listener, h http.Handler) (stop func()) {
-	server := &http.Server{Handler: h, ReadHeaderTimeout: 10 * time.Second}
+	return runServer(listener, &http.Server{Handler: h})
+}
+
+// runServer is serve for a server with further settings.
+func runServer(listener net.Listener, server *http.Server) (stop func()) {
+	server.ReadHeaderTimeout = 10 * time.Second
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(listener) }) // it retries temporary failures, and ends only with the listener
 	return func() {

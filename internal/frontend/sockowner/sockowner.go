@@ -1,5 +1,6 @@
 // Package sockowner finds the user that owns the client's socket of a TCP connection within one machine. The admin API uses it to tell an
-// operator's command from a proxy that also connects over the loopback interface. It works only on Linux.
+// operator's command from a proxy that also connects over the loopback interface, and cmq receive to tell a
+// Lambda handler from other users' programs. It works only on Linux.
 package sockowner
 
 import (
@@ -18,6 +19,9 @@ type Owner struct {
 	UID   int
 	inode string // identifies the socket among the open files of a process
 }
+
+// IsTrustedBy reports whether the owner is root, the user uid, or a member of the group gid.
+func (o Owner) IsTrustedBy(uid, gid int) bool { return o.UID == 0 || o.UID == uid || o.InGroup(gid) }
 
 // InGroup reports whether the user database lists the owner as a member of the group, or the process that holds the socket runs with the group.
 // The second check covers containers without a user database and users of a directory service, which a program without cgo cannot look up.

@@ -26,6 +26,7 @@ import (
 
 const handlerHelp = "--lambda serves Lambda's Runtime API, so that an unchanged Lambda handler gets the messages as events. With --exec, cmq runs --concurrency\n" +
 	"processes of the handler, each with its own port in AWS_LAMBDA_RUNTIME_API, and restarts a process after an exit or a timeout.\n" +
+	"On Linux, it serves only processes of root, and of the user and the group of this command.\n" +
 	"A response deletes the batch, except for the messages in its batchItemFailures. Failed messages return when their visibility timeout\n" +
 	"ends. Events have the region in AWS_REGION, and the function has the name in AWS_LAMBDA_FUNCTION_NAME, or else the queue's name.\n\n" +
 	"--post sends each body to an HTTP service, with the headers x-cmq-message-id, x-cmq-queue, x-cmq-receive-count, x-cmq-group-id and\n" +
