@@ -119,7 +119,8 @@ func TestOneIdeaHasOneName(t *testing.T) {
 
 // An argument that names an existing object is completed. Message ids are not, because listing them reads the messages.
 func TestEveryArgumentIsCompletedOrFreeText(t *testing.T) {
-	free := strings.Fields("ACTION ADDRESS BODY CODE DIR DURATION FILE HANDLE HOST HOST:PORT NUMBER PLACE STATEFULSET SUBJECT")
+	free := strings.Fields("ACTION ADDRESS BODY CODE DIR DURATION FILE HANDLE HOST HOST:PORT NUMBER PLACE SECRET " +
+		"STATEFULSET SUBJECT")
 	for _, cmd := range allCommands() {
 		for _, place := range placeholders(cmd) {
 			parent := cmd.Parent().Name()

@@ -15,7 +15,7 @@ import (
 // A new command whose usage line has an unknown placeholder fails this test, so that its author decides whether it names a queue.
 func TestEveryArgumentIsKnownToNameAQueueOrNot(t *testing.T) {
 	others := strings.Fields("ACCOUNT ACTION ADDRESS BODY CODE CONTEXT DIR DURATION FILE HANDLE HOST HOST:PORT ID KIND NEW NODE NUMBER OLD PLACE POLICY SET " +
-		"STATEFULSET SUBJECT USER commit|rollback on|off")
+		"SECRET STATEFULSET SUBJECT USER commit|rollback on|off")
 	otherNames := strings.Fields("account cert channel context policy rule user") // the parents of commands whose NAME is something else
 	var visit func(cmd *cobra.Command)
 	visit = func(cmd *cobra.Command) {

@@ -95,7 +95,7 @@ var withoutJSON = []string{
 	"cmq agent", "cmq server", "cmq witness", "cmq audit export", "cmq cluster secret",
 	"cmq cert ca", "cmq cert client", "cmq cert node", "cmq cert server",
 	"cmq kubernetes node-config", "cmq kubernetes prepare", "cmq kubernetes rollout",
-	"cmq kubernetes await-restore", "cmq kubernetes secret",
+	"cmq kubernetes await-restore", "cmq kubernetes metrics-token", "cmq kubernetes secret",
 }
 
 // TestSurfaceOfJSON: every field that a command may print with -o json is in test/surface/cli-json.txt, and those of releases still exist.

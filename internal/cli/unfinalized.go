@@ -25,14 +25,12 @@ func noteIncompleteOutput(a *app.App, cmd *cobra.Command) {
 	if !listed || a.ActsAsAccount {
 		return
 	}
-	admin, _ := cmd.Flags().GetString("admin") // all of these commands have the flag
-	if u := pendingUpgrade(cmd.Context(), a, admin); u != nil && u.Level < feature.level {
+	if u := pendingUpgrade(cmd.Context(), a.OperatorOf(cmd)); u != nil && u.Level < feature.level {
 		a.NoteUnfinalized(feature.missing)
 	}
 }
 
-func pendingUpgrade(ctx context.Context, a *app.App, admin string) *adminapi.Upgrade {
-	o := &app.Operator{App: a, Admin: admin, ResponderAnnounced: true}
+func pendingUpgrade(ctx context.Context, o *app.Operator) *adminapi.Upgrade {
 	state, err := app.Get(ctx, o, adminapi.GetState, nil)
 	if err != nil {
 		return nil

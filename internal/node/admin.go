@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"net/http"
 
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/cluster/placement"
+	"github.com/opencmq/cmq/internal/frontend/proxy"
 	"github.com/opencmq/cmq/internal/iam/vault"
 	"github.com/opencmq/cmq/internal/observe/health"
 	"github.com/opencmq/cmq/internal/observe/metrics"
@@ -34,11 +36,11 @@ func (n *Node) adminConfig() adminserver.Config {
 				}
 				return nil
 			},
-			SecretKeys: func() [][]byte {
+			SecretKeys: func(purpose string) [][]byte {
 				if n.opt.Secret == nil {
 					return nil
 				}
-				return n.opt.Secret.Keys(adminapi.SecretUse)
+				return n.opt.Secret.Keys(purpose)
 			},
 		},
 		Diagnostics: adminserver.Diagnostics{
@@ -60,6 +62,10 @@ func (n *Node) adminConfig() adminserver.Config {
 			Balance: n.opt.Balance, HasSecret: n.opt.Secret != nil, UsageInterval: placement.ReportInterval,
 			RunsAlone: !n.network.HasCredentials(),
 			View:      n.placer.ClusterView, IsResponsive: n.network.IsResponsive, NodeLevel: n.network.NodeLevel,
+			OnLoopback: map[string]bool{
+				"http.addr": !isExposed(n.opt.HTTP), "tcp.addr": !isExposed(n.opt.TCP),
+				"admin.addr": !isExposed(n.opt.Admin),
+			},
 			IsReady: n.isReadyForClients, HasPublicURL: n.opt.PublicURL != "",
 			SharedSettings: n.sharedSettings, CollectSettings: n.settings.Collect, OtherSiteSettings: n.site.Health.OtherSiteSettings,
 			HasUsage: func(id api.NodeID) bool {
@@ -94,6 +100,11 @@ func (n *Node) adminConfig() adminserver.Config {
 		},
 		Dev: n.opt.TestServer.Admin,
 	}
+}
+
+// isExposed reports whether other machines may reach a listener. l is nil if the listener is off.
+func isExposed(l net.Listener) bool {
+	return l != nil && !proxy.IsLoopbackHost(l.Addr().String())
 }
 
 // serveAdminForAccounts serves an admin request that has arrived at the address for clients.

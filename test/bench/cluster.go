@@ -144,6 +144,7 @@ func (c *cluster) addNode(id int) (p *process, err error) {
 	if c.home != nil { // the admin API accepts unsigned commands only on the loopback interface
 		p.args = append(p.args, "--tcp-addr", c.home(id).Addr+":7671", "--admin-addr", "0.0.0.0:"+adminPort)
 		p.args = append(p.args, "--tls-required=false")
+		testcluster.SignRequestsTo(p.admin, c.secretFile())
 	}
 	c.nodes = append(c.nodes, p)
 	return p, nil

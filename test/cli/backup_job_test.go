@@ -72,7 +72,8 @@ func TestPackagedBackupJobAndItsRehearsal(t *testing.T) {
 	require.NotZero(t, n.Meta.Table().Backups().RegularSince, "a job that fails must lead to the alarm")
 	require.Zero(t, n.Meta.Table().Backups().Last)
 	expect(true, `generations to keep +7`, job(dir+"/backup"))
-	_, status := run("cluster status --admin http://" + admin + " --server-ca " + write("ca", string(ca)))
+	credentials := " --secret-file " + secretFile + " --server-ca " + write("ca", string(ca))
+	_, status := run("cluster status --admin http://" + admin + credentials)
 	require.Regexp(t, `last backup: .* ago\)`, status)
 
 	rehearse := "backup verify " + dir + "/backup --rehearse --temp-dir " + temp

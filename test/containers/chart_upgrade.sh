@@ -15,6 +15,8 @@ run "$(block kubernetes reset-then-reuse-values | sed -n 1s/VERSION/new/p)"
 require_image new
 check "upgraded the chart and the image"
 
+# The job of an older release cannot sign its requests, so the new job first restarts the pods with the old image.
+helm upgrade shop packaging/helm/cmq --reuse-values --set image.tag=old,image.helperTag=new --timeout 10m >/dev/null
 helm rollback shop 1 --timeout 10m >/dev/null
 require_image old
 check "rolled back to 0.5.0"

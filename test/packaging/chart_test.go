@@ -152,11 +152,14 @@ func TestChartRestartsPodsOnlyThroughTheRolloutJob(t *testing.T) {
 	for name, want := range map[string]struct{ hook, args string }{
 		"shop-cmq-rollout": {"post-upgrade,post-rollback", "kubernetes rollout shop-cmq"},
 		"shop-cmq-prepare": {"pre-upgrade,pre-rollback", "kubernetes prepare shop-cmq --node-ids=1,2,3"},
+		"shop-cmq-metrics": {"post-install,post-upgrade,post-rollback", "kubernetes metrics-token shop-cmq-metrics"},
 	} {
 		job := all["Job/"+name]
 		pod := job.Spec.Template
 		require.Equal(t, want.hook, job.Metadata.Annotations["helm.sh/hook"])
 		require.Equal(t, want.args, strings.Join(pod.Spec.Containers[0].Args, " "))
+		secretFile := pod.Spec.Containers[0].variables(t)["CMQ_CLUSTER_SECRET_FILE"]
+		require.Equal(t, "shop-cmq/cluster-secret", pod.Spec.source(secretFile))
 		require.Contains(t, all, "ServiceAccount/"+pod.Spec.ServiceAccountName)
 		require.NotSubset(t, pod.Metadata.Labels, all[statefulSet].Spec.Selector.MatchLabels, "the job's pod must not count as a node")
 		require.Equal(t, pod.Metadata.Labels, all["NetworkPolicy/shop-cmq"].Spec.Ingress[2].From[0].PodSelector.MatchLabels)
@@ -332,7 +335,7 @@ func TestArgoCDRunsTheRolloutBesideTheStatefulSet(t *testing.T) {
 	for name, m := range all {
 		annotations, phase := m.Metadata.Annotations, ""
 		switch {
-		case name == "Job/shop-cmq-rollout":
+		case name == "Job/shop-cmq-rollout", name == "Job/shop-cmq-metrics":
 			phase = "Sync"
 			assert.NotContains(t, annotations, "helm.sh/hook-weight", "Argo CD takes it as the wave")
 		case annotations["helm.sh/hook"] != "":
@@ -372,5 +375,5 @@ func TestChartAnnotatesThePodsOfAllJobs(t *testing.T) {
 			}
 		}
 	}
-	assert.Len(t, annotated, 5)
+	assert.Len(t, annotated, 6)
 }

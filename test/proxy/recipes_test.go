@@ -182,7 +182,7 @@ func TestRecipeForTheAdminAddress(t *testing.T) {
 	status, text := send(t, remote, http.MethodPost, proxied+"/cluster/keys", createOperatorKey)
 	require.Equal(t, http.StatusForbidden, status, text)
 	status, _ = send(t, remote, http.MethodGet, proxied+"/metrics", "")
-	require.Equal(t, http.StatusOK, status)
+	require.Equal(t, http.StatusUnauthorized, status)
 
 	key := strings.Fields(runCommand(t, "key", "create", "--operator", "--admin", s.Admin)) // secret id ID secret key KEY
 	require.Len(t, key, 6)
@@ -214,9 +214,13 @@ func TestBareNginxBeforeTheAdminAddress(t *testing.T) {
 			}
 			status, text = send(t, http.DefaultClient, http.MethodPost, "http://"+s.Admin+"/cluster/keys", createOperatorKey)
 			require.Equal(t, row.local, status, text)
-			for _, path := range []string{"/metrics", "/readyz", "/debug/state"} {
+			read := http.StatusOK
+			if row.proxied == http.StatusForbidden {
+				read = http.StatusUnauthorized
+			}
+			for path, want := range map[string]int{"/metrics": read, "/readyz": http.StatusOK, "/debug/state": read} {
 				status, text = send(t, http.DefaultClient, http.MethodGet, proxied+path, "")
-				require.Equal(t, http.StatusOK, status, text)
+				require.Equal(t, want, status, text)
 			}
 		})
 	}

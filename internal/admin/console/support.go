@@ -39,7 +39,7 @@ func (v *pageRequest) reencrypt() error {
 	return v.redirectDone("access", "cluster/support")
 }
 
-// supportBundle responds with a zip archive of the diagnostics that nodes serve without authentication. They contain neither secrets
+// supportBundle responds with a zip archive of the diagnostics of the nodes. They contain neither secrets
 // nor messages. It works without a leader.
 func (v *pageRequest) supportBundle() error {
 	own, err := adminapi.GetState.Call(v.r.Context(), v.admin(), nil)

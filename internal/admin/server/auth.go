@@ -21,8 +21,8 @@ type Auth struct {
 	TrustedProxies proxy.Trusted // the proxies that may name the client of a request
 	TLSRequired    bool          // the admin address serves only health checks without TLS
 
-	// SecretKeys returns the keys that are derived from the cluster secret for adminapi.SecretUse, or nil if the node has no secret.
-	SecretKeys func() [][]byte
+	// SecretKeys derives the keys for a purpose from the cluster secret. It returns nil if the node has no secret.
+	SecretKeys func(purpose string) [][]byte
 	// Key returns an access key with its decrypted secret.
 	Key func(id string) (*api.AccessKey, bool)
 	// KeysLoaded reports whether the node has all current keys and permissions.
@@ -134,7 +134,8 @@ func (a *authenticator) expired(key *api.AccessKey) bool {
 // verifyOperatorSignature returns an error unless the request is signed with the cluster secret or a valid operator key.
 func (a *authenticator) verifyOperatorSignature(r *http.Request, s *adminapi.Signature, body []byte) error {
 	if s.ID == adminapi.SecretID {
-		if slices.ContainsFunc(a.SecretKeys(), func(key []byte) bool { return s.SignedBy(r, body, key) }) {
+		keys := a.SecretKeys(adminapi.SecretUse)
+		if slices.ContainsFunc(keys, func(key []byte) bool { return s.SignedBy(r, body, key) }) {
 			return nil
 		}
 		return errBadSignature

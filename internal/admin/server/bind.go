@@ -14,7 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/raft/set"
 )
 
-// binding is an endpoint with its handler. body is nil for a public endpoint.
+// binding is an endpoint with its handler. body is nil for a public or diagnostic endpoint.
 type binding struct {
 	route adminapi.Route
 	serve func(w http.ResponseWriter, r *http.Request, body []byte)
@@ -36,7 +36,16 @@ func (s *Server) bind(b binding) {
 // dispatch selects one of the endpoints that share a pattern, applies its access rule, and calls its handler.
 func (s *Server) dispatch(candidates []binding, w http.ResponseWriter, r *http.Request) {
 	b := candidates[slices.IndexFunc(candidates, func(b binding) bool { return b.route.Selector == "" || r.URL.Query().Has(b.route.Selector) })]
-	if b.route.Access == adminapi.Public {
+	access := s.accessOf(&b.route, r)
+	if access == adminapi.Public {
+		b.serve(w, r, nil)
+		return
+	}
+	if access.IsDiagnostic() {
+		if err := s.auth.authorizeDiagnostic(r, access); err != nil {
+			writeError(w, err)
+			return
+		}
 		b.serve(w, r, nil)
 		return
 	}
@@ -173,6 +182,9 @@ func writeResponse(w http.ResponseWriter, r *http.Request, route *adminapi.Route
 func writeError(w http.ResponseWriter, err error) {
 	code := adminapi.ResponseCode(err)
 	adminapi.Wrap(code, err).SetHeaders(w.Header())
+	if code == adminapi.CodeUnauthorized {
+		w.Header().Set("WWW-Authenticate", `Bearer realm="cmq"`)
+	}
 	http.Error(w, err.Error(), code.Status())
 }
 

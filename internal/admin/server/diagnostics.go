@@ -78,7 +78,9 @@ func (h *diagnosticsHandlers) serveState(w http.ResponseWriter, r *http.Request)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if r.URL.Query().Has(adminapi.CompareSettings) {
-		state.Settings = h.compareSettings(r.Context(), h.Meta.Table(), h.auth.authorizeOperator(r, nil) == nil)
+		// The admin address has checked the caller. The console also asks for the users of accounts.
+		forOperator := adminConnOf(r) != nil || h.auth.authorizeOperator(r, nil) == nil
+		state.Settings = h.compareSettings(r.Context(), h.Meta.Table(), forOperator)
 	}
 	encoder := json.NewEncoder(w)
 	encoder.SetIndent("", "  ")

@@ -15,6 +15,9 @@ import (
 
 // Membership has what the handlers for the cluster's nodes need.
 type Membership struct {
+	// OnLoopback is for drift.Joiner.OnLoopback.
+	OnLoopback map[string]bool
+
 	Balance       bool          // the setting cluster.balance
 	HasSecret     bool          // the node has a cluster secret
 	RunsAlone     bool          // the node has neither a secret nor a certificate, and so accepts no other node

@@ -27,6 +27,19 @@ func (s *Server) isRelayed(path string) bool {
 	return len(bindings) > 0 && bindings[0].route.Relayed
 }
 
+// accessOf returns the access rule for a request to a route. A request through this node has the rule of its target,
+// which the other node does not apply again.
+func (s *Server) accessOf(route *adminapi.Route, r *http.Request) adminapi.Access {
+	if route.Path != adminapi.Relay.Path {
+		return route.Access
+	}
+	path := "/" + r.PathValue("path")
+	if !s.isRelayed(path) {
+		return route.Access
+	}
+	return s.bindings[http.MethodGet+" "+path][0].route.Access
+}
+
 // serveRelay serves adminapi.Relay.
 func (s *Server) serveRelay(w http.ResponseWriter, r *http.Request) {
 	id, err := strconv.ParseUint(r.PathValue("node"), 10, 16)
@@ -113,5 +126,5 @@ func relayedRequest(ctx context.Context, target string) *http.Request {
 		u = new(url.URL)
 	}
 	r := &http.Request{Method: http.MethodGet, URL: u, Header: http.Header{}, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1}
-	return r.WithContext(ctx)
+	return r.WithContext(context.WithValue(ctx, adminConnKey{}, nil))
 }

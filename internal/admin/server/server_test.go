@@ -63,7 +63,7 @@ func TestEveryEndpointHasAHandler(t *testing.T) {
 func TestOperatorEndpointsRejectUnsignedRemoteRequests(t *testing.T) {
 	s := withAllEndpoints()
 	for _, route := range adminapi.Routes() {
-		if route.Access == adminapi.Public {
+		if route.Access == adminapi.Public || route.Access.IsDiagnostic() {
 			require.Equal(t, http.MethodGet, route.Method, route.Path)
 			continue
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
-// compareSettings returns State.Settings. It needs neither set 0 nor the other site. The endpoint is public, so only an operator gets
-// all values.
+// compareSettings returns State.Settings. It needs neither set 0 nor the other site. Only an operator gets all
+// values.
 func (h *Membership) compareSettings(ctx context.Context, table *meta.Table, forOperator bool) *adminapi.Settings {
 	var unchecked []string
 	here := h.CollectSettings(ctx)
@@ -107,6 +107,7 @@ func (h *membershipHandlers) nodeConfig(ctx context.Context, query url.Values) (
 			"give the id of the new node and its peer address, as in node=4&peer=10.0.0.4:7672")
 	}
 	joiner := drift.Joiner{ID: api.NodeID(id), Host: host, Port: port, Cluster: h.Cluster, Members: h.Meta.Table().Nodes()}
+	joiner.OnLoopback = h.OnLoopback
 	config := drift.JoinConfig(joiner, drift.Node{ID: h.ID, Settings: h.SharedSettings()})
 	for _, d := range drift.Compare(h.CollectSettings(ctx), drift.Site{}) {
 		config.Steps = append(config.Steps, fmt.Sprintf("check the value, which is that of node %d, because %s", h.ID, d.What()))

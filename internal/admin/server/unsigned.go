@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/netip"
 	"os"
 	"sync"
 
@@ -42,7 +41,8 @@ type adminConn struct {
 
 type adminConnKey struct{}
 
-// ConnContext is the http.Server.ConnContext of the admin listener. Without it, the server accepts no unsigned requests.
+// ConnContext is the http.Server.ConnContext of the admin listener. Without it, the server takes a request for one
+// of the console: it serves diagnostics, and accepts no other unsigned request.
 func (s *Server) ConnContext(ctx context.Context, conn net.Conn) context.Context {
 	checkOwner := sync.OnceValue(func() error {
 		err := checkSocketOwner(belowTLS(conn), os.Geteuid(), os.Getegid())
@@ -72,10 +72,18 @@ func (a *authenticator) authorizeUnsigned(r *http.Request) error {
 	if conn == nil || !isLocalRequest(r) {
 		return errNotLocal
 	}
+	return a.authorizeLocal(conn)
+}
+
+// authorizeLocal returns an error unless the node trusts the local process at the other end of a connection.
+func (a *authenticator) authorizeLocal(conn *adminConn) error {
 	if proxy.IsProxied(conn.Conn) {
 		return errNotLocal
 	}
-	if a.Unsigned == UnsignedLoopback {
+	switch a.Unsigned {
+	case UnsignedOff:
+		return errUnsignedOff
+	case UnsignedLoopback:
 		return nil
 	}
 	return conn.checkOwner()
@@ -88,21 +96,10 @@ func isLocalRequest(r *http.Request) bool {
 	if here == nil || !onLoopback(here.String()) || !onLoopback(r.RemoteAddr) {
 		return false
 	}
-	if !proxy.IsLoopbackHost(r.Host) {
-		return false
-	}
-	for name := range r.Header {
-		if proxy.IsForwardingHeader(name) {
-			return false
-		}
-	}
-	return true
+	return proxy.IsLoopbackHost(r.Host) && !hasForwardingHeader(r)
 }
 
-func onLoopback(addr string) bool {
-	a, err := netip.ParseAddrPort(addr)
-	return err == nil && a.Addr().Unmap().IsLoopback()
-}
+func onLoopback(addr string) bool { return ipOf(addr).IsLoopback() }
 
 // checkSocketOwner returns an error unless the client's socket belongs to root, to the user uid, or to a member of the group gid.
 func checkSocketOwner(conn net.Conn, uid, gid int) error {
@@ -118,7 +115,7 @@ func checkSocketOwner(conn net.Conn, uid, gid int) error {
 		return fmt.Errorf("this request needs operator permissions, and the node cannot tell which user sent it (%w): %s. "+
 			"The setting auth.unsigned_admin: loopback accepts all local users", err, adviceSign)
 	}
-	if owner.UID == 0 || owner.UID == uid || owner.InGroup(gid) {
+	if owner.IsTrustedBy(uid, gid) {
 		return nil
 	}
 	return fmt.Errorf("this request needs operator permissions, but it is unsigned and comes from a process of %s: "+

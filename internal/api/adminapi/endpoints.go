@@ -61,16 +61,16 @@ var (
 		Summary: "Reports whether the node can serve clients.",
 	})
 	GetMetrics = get[[]byte](Route{
-		Path: "/metrics", Access: Public, Relayed: true, ContentType: plainText,
+		Path: "/metrics", Access: Monitoring, Relayed: true, ContentType: plainText,
 		Summary: "Returns the node's metrics in the Prometheus format.",
 	})
 	GetQueueMetrics = get[[]byte](Route{
-		Path: "/metrics/queues", Access: Public, ContentType: plainText,
+		Path: "/metrics/queues", Access: Monitoring, ContentType: plainText,
 		Summary: "Returns the metrics of selected queues in the Prometheus format, regardless of their load.",
 		Params:  []Param{{"search", TextParam, "Only queues whose name contains this text."}},
 	})
 	GetState = get[State](Route{
-		Path: "/debug/state", Access: Public, Relayed: true,
+		Path: "/debug/state", Access: Diagnostic, Relayed: true,
 		Summary: "Returns the node's view of itself, its replicas and the other nodes, without secrets or message bodies.",
 		Params: []Param{
 			{CompareSettings, FlagParam, "Also ask all nodes of both sites for the settings that must agree, and list the differences."},
@@ -79,39 +79,40 @@ var (
 		},
 	})
 	GetSlowRequests = get[Slow](Route{
-		Path: "/slow", Access: Public, Relayed: true,
+		Path: "/slow", Access: Diagnostic, Relayed: true,
 		Summary: "Lists the recent periods in which requests were slow on this node, and what they waited for.",
 	})
 	GetCopyProgress = get[map[api.QueueID]uint64](Route{
-		Path: "/debug/copied", Access: Public, Relayed: true,
+		Path: "/debug/copied", Access: Diagnostic, Relayed: true,
 		Summary: "Returns how many bytes this node has sent for each queue or topic that is being copied to another set, by relocation id.",
 	})
 	Relay = get[[]byte](Route{
-		Path: "/cluster/node/{node}/{path...}", Access: Public, ContentType: "*/*",
-		Summary: "Forwards a request to another node over the peer connection, so that one reachable admin address shows the whole cluster.",
+		Path: "/cluster/node/{node}/{path...}", Access: Diagnostic, ContentType: "*/*",
+		Summary: "Forwards a request to another node over the peer connection, with the access of that request, " +
+			"so that one reachable admin address shows the whole cluster.",
 	})
 )
 
 // Profiles of the Go runtime.
 var (
 	GetProfiles = get[[]byte](Route{
-		Path: "/debug/pprof/", Access: Public, ContentType: "*/*",
+		Path: "/debug/pprof/", Access: Diagnostic, ContentType: "*/*",
 		Summary: "Lists the profiles of net/http/pprof, and serves each below this path, as in /debug/pprof/heap.",
 	})
 	GetProgramName = get[[]byte](Route{
-		Path: "/debug/pprof/cmdline", Access: Public, ContentType: plainText,
+		Path: "/debug/pprof/cmdline", Access: Diagnostic, ContentType: plainText,
 		Summary: "Returns the name of the program without its flags, which may contain secrets.",
 	})
 	GetCPUProfile = get[[]byte](Route{
-		Path: "/debug/pprof/profile", Access: Public, ContentType: binary,
+		Path: "/debug/pprof/profile", Access: Diagnostic, ContentType: binary,
 		Summary: "Records a CPU profile, with the parameters of net/http/pprof.",
 	})
 	GetSymbols = get[[]byte](Route{
-		Path: "/debug/pprof/symbol", Access: Public, ContentType: plainText,
+		Path: "/debug/pprof/symbol", Access: Diagnostic, ContentType: plainText,
 		Summary: "Translates program counters to function names, for go tool pprof.",
 	})
 	GetExecutionTrace = get[[]byte](Route{
-		Path: "/debug/pprof/trace", Access: Public, ContentType: binary,
+		Path: "/debug/pprof/trace", Access: Diagnostic, ContentType: binary,
 		Summary: "Records an execution trace, with the parameters of net/http/pprof.",
 	})
 )
@@ -237,7 +238,7 @@ var (
 // Nodes, upgrades and backups.
 var (
 	ListNodes = get[Nodes](Route{
-		Path: "/cluster/nodes", Access: Public, Params: nodesParams,
+		Path: "/cluster/nodes", Access: Diagnostic, Params: nodesParams,
 		Summary: "Lists the nodes, and the current and planned moves of replicas.",
 	})
 	ChangeNode = post[NodeChange, Nodes](Route{
@@ -257,7 +258,7 @@ var (
 		},
 	})
 	CanStop = get[[]byte](Route{
-		Path: "/cluster/can-stop", Access: Public, ContentType: plainText,
+		Path: "/cluster/can-stop", Access: Diagnostic, ContentType: plainText,
 		Summary: "Succeeds if a node can stop without interrupting sends and receives, and otherwise fails with the code conflict and the reason.",
 		Params: []Param{
 			{"node", NumberParam, "The id of the node. Required."},
@@ -265,7 +266,7 @@ var (
 		},
 	})
 	GetLevels = get[Levels](Route{
-		Path: "/cluster/levels", Access: Public,
+		Path: "/cluster/levels", Access: Diagnostic,
 		Summary: "Returns the feature level of the cluster, and the levels that its nodes support.",
 	})
 	FinalizeUpgrade = post[None, Levels](Route{

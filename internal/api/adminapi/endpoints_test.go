@@ -52,7 +52,7 @@ func endpoints(t *testing.T) (all []endpoint) {
 
 func TestEndpointsAreDescribed(t *testing.T) {
 	for _, e := range endpoints(t) {
-		assert.Contains(t, []Access{Public, Operator, AccountAdmin, AnyKey}, e.Access, e.name)
+		assert.Contains(t, []Access{Public, Monitoring, Diagnostic, Operator, AccountAdmin, AnyKey}, e.Access, e.name)
 		assert.Regexp(t, `^[A-Z].*\.$`, e.Summary, e.name)
 		assert.NotContains(t, e.Summary, ". ", "%s: the summary is one sentence", e.name)
 		assert.Equal(t, e.Response == reflect.TypeFor[[]byte](), e.ContentType != "", e.name)
@@ -135,5 +135,5 @@ func TestConventionFindsViolations(t *testing.T) {
 	require.Empty(t, brokenRules(get[Keys](Route{Path: "/v1/keys", Access: Operator}).Route))
 	require.Equal(t, []int{1, 3, 4, 6}, brokenRules(ChangeNode.Route))
 	require.Equal(t, []int{1, 2, 5}, brokenRules(GetLiveness.Route))
-	require.Equal(t, []int{1, 2, 6}, brokenRules(GetSlowRequests.Route))
+	require.Equal(t, []int{1, 6}, brokenRules(GetSlowRequests.Route))
 }

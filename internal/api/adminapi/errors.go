@@ -29,6 +29,7 @@ type Code string
 // The error codes. Codes gives their statuses and meanings.
 const (
 	CodeInvalidRequest   Code = "invalid_request"
+	CodeUnauthorized     Code = "unauthorized"
 	CodeForbidden        Code = "forbidden"
 	CodeTLSRequired      Code = "tls_required"
 	CodeNotFound         Code = "not_found"
@@ -61,6 +62,7 @@ type CodeInfo struct {
 func Codes() []CodeInfo {
 	return []CodeInfo{
 		{CodeInvalidRequest, http.StatusBadRequest, "The request cannot be read, or has an invalid value."},
+		{CodeUnauthorized, http.StatusUnauthorized, "A request for metrics or diagnostics has no valid credential."},
 		{CodeForbidden, http.StatusForbidden, "The caller has no permission for the request."},
 		{CodeTLSRequired, http.StatusForbidden, "The request did not use TLS, and the node has tls.admin_required."},
 		{CodeNotFound, http.StatusNotFound, "An account, user, queue, node or other object in the request does not exist."},

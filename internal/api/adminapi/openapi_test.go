@@ -221,7 +221,11 @@ func (s *schemas) operation(list []endpoint) object {
 		"operationId": first.name, "tags": []string{first.group}, "description": description,
 		"parameters": params, "responses": responses,
 	}
-	if first.Access != Public {
+	switch first.Access {
+	case Public:
+	case Monitoring:
+		op["security"] = []object{{"signature": []string{}}, {"metricsToken": []string{}}}
+	default:
 		op["security"] = []object{{"signature": []string{}}}
 	}
 	if first.Request != nil {
@@ -278,6 +282,9 @@ func openAPI(t *testing.T) []byte {
 			"securitySchemes": object{"signature": object{
 				"type": "apiKey", "in": "header", "name": "Authorization",
 				"description": "CMQ id=ID, time=MILLISECONDS, signature=HEX, as docs/operate/security.md describes. Some local callers need no signature.",
+			}, "metricsToken": object{
+				"type": "http", "scheme": "bearer",
+				"description": "The output of: cmq cluster secret --metrics-token FILE",
 			}},
 		},
 	}))

@@ -41,14 +41,16 @@ The [OpenAPI 3.1 file](admin-api.openapi.json) has the fields of all requests an
 Released endpoints [stay compatible](../compatibility.md).
 
 '''text
-curl http://127.0.0.1:7673/cluster/nodes
+sudo curl http://127.0.0.1:7673/cluster/nodes
 '''
 
 ## Access
 
 | Access | Who may call the endpoint |
 |---|---|
-| public | Every caller that reaches the admin address. Public endpoints change nothing, and return no secrets and no message bodies. |
+| public | Every caller that reaches the admin address. Only the health checks are public. |
+| monitoring | The callers of 'diagnostic', and those that send the [metrics token](../operate/monitoring.md) as 'Authorization: Bearer TOKEN'. |
+| diagnostic | Operators. Local operators also need no signature at an IP address of their machine other than loopback. Other callers get status 401. |
 | operator | Callers that [sign the request](../operate/security.md#for-programs), and [some local callers](../operate/security.md#operators). |
 | account admin | Operators, and [account administrators](../operate/account-admin.md), who see and change only their own account. |
 | any key | Operators, and every valid key of an account. Only operators and administrators can ask about the permissions of another user. |

@@ -13,10 +13,17 @@ const (
 	Public   Access = "public"   // every caller that reaches the admin address
 	Operator Access = "operator" // callers with operator permissions; see Sign
 
+	// The endpoints with one of the following rules change nothing, and work before the node belongs to a cluster.
+	Diagnostic Access = "diagnostic" // operators; local ones also at an admin address that is not on loopback
+	Monitoring Access = "monitoring" // the callers of Diagnostic, and those with the token; see MetricsToken
+
 	// The handler of an endpoint with one of the following rules must limit the caller to its own account.
 	AccountAdmin Access = "account admin" // operators, and the administrators of accounts
 	AnyKey       Access = "any key"       // operators, and every valid key of an account
 )
+
+// IsDiagnostic reports whether the rule is Diagnostic, or its extension Monitoring.
+func (a Access) IsDiagnostic() bool { return a == Diagnostic || a == Monitoring }
 
 // OpenToAccounts reports whether some keys of accounts may use the endpoint.
 func (a Access) OpenToAccounts() bool { return a == AccountAdmin || a == AnyKey }
@@ -35,6 +42,7 @@ type Route struct {
 	// Strict rejects a request with unknown JSON fields, so that a misspelled dryRun cannot cause a change.
 	Strict bool
 	// Relayed allows a request through another node; see Client.Via. Such an endpoint is read-only and returns no secrets.
+	// Its Access also applies to that request.
 	Relayed bool
 	// InMemory is set if only an in-memory test server has the endpoint.
 	InMemory bool

@@ -26,6 +26,13 @@ const (
 	SecretID  = "cluster-secret"
 )
 
+// MetricsTokenUse is the purpose for which the key of MetricsToken is derived from the cluster secret.
+const MetricsTokenUse = "metrics token"
+
+// MetricsToken returns the bearer token for the endpoints with the access Monitoring. It depends only on the cluster
+// secret, so it can be made without a running node, and reveals no other key.
+func MetricsToken(key []byte) string { return hex.EncodeToString(key) }
+
 // MaxClockSkew is how far the time of a signature may differ from the node's clock.
 const MaxClockSkew = 5 * time.Minute
 

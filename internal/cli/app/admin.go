@@ -58,13 +58,19 @@ func (a *App) AnnounceResponder(who, admin string) {
 // OperatorFlags adds the flags for the admin address and the operator's credentials to a command, and returns the Operator that
 // gets their values.
 func (a *App) OperatorFlags(cmd *cobra.Command) *Operator {
+	o := a.CredentialFlags(cmd)
+	a.AdminFlag(cmd, &o.Admin)
+	return o
+}
+
+// CredentialFlags is OperatorFlags for a command that defines --admin itself.
+func (a *App) CredentialFlags(cmd *cobra.Command) *Operator {
 	o := &Operator{App: a}
 	if a.operators == nil {
 		a.operators = make(map[*cobra.Command]*Operator)
 	}
 	a.operators[cmd] = o
 	f := cmd.Flags()
-	a.AdminFlag(cmd, &o.Admin)
 	f.StringVar(&o.ID, "operator-id", "", "id of an operator key; needed for a node on another machine (or CMQ_OPERATOR_ID)")
 	f.StringVar(&o.Key, "operator-key", "", "secret of the operator key (or CMQ_OPERATOR_KEY)")
 	f.StringVar(&o.SecretFile, "secret-file", "", "file with the cluster secret, which then signs the requests instead of an operator key")
@@ -94,11 +100,7 @@ func (o *Operator) Call(request func(*adminapi.Client) error) error {
 			return o.account.call(o.App, request)
 		}
 	}
-	c, err := o.UnsignedClient()
-	if err != nil {
-		return err
-	}
-	c.Credentials, err = o.credentials()
+	c, err := o.Client()
 	if err != nil {
 		return err
 	}
@@ -124,11 +126,22 @@ func (o *Operator) Call(request func(*adminapi.Client) error) error {
 		if e.Code == adminapi.CodeUnknownEndpoint {
 			e.Message = strings.Replace(e.Message, c.URL, o.Admin, 1)
 		}
-		if e.Code == adminapi.CodeForbidden && o.login != nil {
+		refused := e.Code == adminapi.CodeForbidden || e.Code == adminapi.CodeUnauthorized
+		if refused && o.login != nil {
 			e.Message += "\nthe command used the login of the context " + o.loginContext + "; renew it with cmq login, or end it with cmq logout"
 		}
 	}
 	return err
+}
+
+// Client returns a client for the admin address that signs with the operator's credentials, if there are any.
+func (o *Operator) Client() (*adminapi.Client, error) {
+	c, err := o.UnsignedClient()
+	if err != nil {
+		return nil, err
+	}
+	c.Credentials, err = o.credentials()
+	return c, err
 }
 
 // NotAdminError returns the error for a response that is valid JSON, but cannot have come from the admin API.

@@ -16,6 +16,9 @@ type Joiner struct {
 	Host, Port string // its peer address
 	Cluster    string
 	Members    []*api.Node
+
+	// OnLoopback has the listeners, such as admin.addr, that the member does not open to other machines.
+	OnLoopback map[string]bool
 }
 
 // JoinConfig writes the configuration of a new node, with the settings of the member from. A hidden value is left out in a way that
@@ -42,13 +45,9 @@ func JoinConfig(j Joiner, from Node) adminapi.NodeConfig {
 	}
 	file.set("peer.addr", fmt.Sprintf("%q", listen))
 	file.set("peer.advertise", fmt.Sprintf("%q", at(j.Port)))
-	// Without a certificate or tls.required: false, a node must keep the default addresses, which are on loopback.
-	undecided := slices.ContainsFunc(from.Settings, func(s Setting) bool { return s.Name == TLSRequired && s.Default })
-	if !undecided || net.ParseIP(j.Host).IsLoopback() {
-		file.set("http.addr", fmt.Sprintf("%q", at("7670")))
-		file.set("tcp.addr", fmt.Sprintf("%q", at("7671")))
-	}
-	file.set("admin.addr", fmt.Sprintf("%q   # only operators and monitoring should reach it", at("7673")))
+	file.set("http.addr", j.listenAddr("http.addr", "7670"))
+	file.set("tcp.addr", j.listenAddr("tcp.addr", "7671"))
+	file.set("admin.addr", j.listenAddr("admin.addr", "7673"))
 
 	steps := []string{}
 	for _, s := range from.Settings {
@@ -72,6 +71,14 @@ func JoinConfig(j Joiner, from Node) adminapi.NodeConfig {
 		file.set(name, value)
 	}
 	return adminapi.NodeConfig{YAML: file.String(), Steps: steps}
+}
+
+// listenAddr returns the value of a listener's setting. The new node opens only what the member opens.
+func (j *Joiner) listenAddr(name, port string) string {
+	if j.OnLoopback[name] && !net.ParseIP(j.Host).IsLoopback() {
+		return fmt.Sprintf("%q   # change the port if another node of the machine uses it", "127.0.0.1:"+port)
+	}
+	return fmt.Sprintf("%q", net.JoinHostPort(j.Host, port))
 }
 
 // yamlFile holds the lines of a configuration file by section, in the order in which the sections were first used.

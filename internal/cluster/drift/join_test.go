@@ -17,3 +17,13 @@ func TestNewNodeListensOnAllInterfacesUnlessItsAddressIsLoopback(t *testing.T) {
 		require.Contains(t, config.YAML, "peer:\n  addr: \""+want+"\"\n", host)
 	}
 }
+
+func TestNewNodeOpensOnlyWhatTheMemberOpens(t *testing.T) {
+	closed := map[string]bool{"admin.addr": true, "tcp.addr": true}
+	config := JoinConfig(Joiner{ID: 4, Host: "10.0.0.4", Port: "7672", OnLoopback: closed}, Node{})
+	for _, want := range []string{`"10.0.0.4:7670"`, `"127.0.0.1:7671"`, `"127.0.0.1:7673"`} {
+		require.Contains(t, config.YAML, want)
+	}
+	config = JoinConfig(Joiner{ID: 4, Host: "127.0.0.4", Port: "7672", OnLoopback: closed}, Node{})
+	require.Contains(t, config.YAML, `"127.0.0.4:7673"`, "the member uses 127.0.0.1 on the same machine")
+}

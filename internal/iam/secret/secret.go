@@ -107,7 +107,7 @@ const LostKeyPrefix = "# lost-key:"
 func (r *Ring) LostKeys() []string { return r.lost }
 
 // ReadFailure says that the last reload has read no valid content, or returns "". It omits the cause, which may quote a command's
-// standard error, because a node's state needs no permission. r may be nil.
+// standard error, because a node's state goes into support bundles. r may be nil.
 func (r *Ring) ReadFailure() string {
 	switch {
 	case r == nil || !r.invalid.Load():

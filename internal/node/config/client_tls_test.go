@@ -89,6 +89,8 @@ func TestNewNodeInheritsTheChoiceOfTLS(t *testing.T) {
 		joiner := drift.Joiner{
 			ID: 1, Host: "10.0.0.4", Port: "7672", Cluster: "cmq", Members: []*api.Node{{ID: 2, Peer: "10.0.0.2:7672"}},
 		}
+		closed := variables == "" // such a member can listen for clients only on loopback
+		joiner.OnLoopback = map[string]bool{"http.addr": closed, "tcp.addr": closed}
 		printed := drift.JoinConfig(joiner, drift.Node{Settings: member.Shared()})
 		from := nodeWith(t, api.FloorLevel, withClusterSecret(t)) // as at its second start in a cluster at that level
 		from.File = writeFile(t, printed.YAML, 0o644)

@@ -27,7 +27,7 @@ const (
 	interval = 10 * time.Second
 	// settleTime lets a tool finish writing, such as a certificate and then its key, before a new problem raises an alarm.
 	settleTime = 2 * time.Second
-	// minPause limits the rate of checks, because a request for one needs no permission.
+	// minPause limits the rate of checks, because any number of requests may ask for one.
 	minPause = 100 * time.Millisecond
 )
 
@@ -80,7 +80,7 @@ type Config struct {
 
 // problem is a reason why the node could not start.
 type problem struct {
-	summary string // needs no permission, so it has no path and no value of a setting
+	summary string // goes into support bundles, so it has no path and no value of a setting
 	cause   error  // for the log; may be nil
 	recent  bool   // see keyReader.failsRecently
 }

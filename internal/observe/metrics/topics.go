@@ -93,7 +93,7 @@ func (c *topicCollector) collect(ch chan<- prometheus.Metric, e *Exporter, table
 	ch <- prometheus.MustNewConstMetric(ofOthers.published, prometheus.CounterValue, float64(others.All.Arrived), otherQueues)
 }
 
-// destinationLabel is like api.Subscription.Destination, but omits mail addresses and phone numbers: reading metrics needs no key, and
+// destinationLabel is like api.Subscription.Destination, but omits mail addresses and phone numbers, because
 // monitoring systems keep labels for months.
 func destinationLabel(s *api.Subscription) string {
 	if s.Format.OfSNS() && (s.Protocol == api.ProtocolMail || s.Protocol == api.ProtocolSMS) {

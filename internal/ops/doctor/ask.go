@@ -58,6 +58,7 @@ func gatherAt(
 	ctx context.Context, admin *adminapi.Client, all bool, unmetEncryption Level, endpoints []string,
 ) (*survey, error) {
 	client := &adminapi.Client{URL: admin.URL, Transport: admin.Transport, Timeout: requestTimeout}
+	client.Credentials = admin.Credentials
 	return gather(ctx, client, func(api.NodeID) bool { return all }, unmetEncryption, endpoints)
 }
 
@@ -291,7 +292,7 @@ func ask(ctx context.Context, client *adminapi.Client, query url.Values) (a *nod
 	}
 	response, isResponse := errors.AsType[*adminapi.Error](err)
 	switch {
-	case isResponse && response.Code != adminapi.CodeTLSRequired:
+	case isResponse && !isRefusal(response):
 		return nil, &statusError{client.URL, response}
 	case err != nil:
 		return nil, err
@@ -299,6 +300,12 @@ func ask(ctx context.Context, client *adminapi.Client, query url.Values) (a *nod
 		return nil, &adminapi.NotAdminError{URL: client.URL}
 	}
 	return a, nil
+}
+
+// isRefusal reports whether a node has refused the caller. Its message then says what to do.
+func isRefusal(response *adminapi.Error) bool {
+	fromNode := response.Details != nil
+	return response.Code == adminapi.CodeTLSRequired || (fromNode && response.Effect == api.EffectNone)
 }
 
 // askHealth returns the checks of a health endpoint. A failed check is no error.

@@ -25,10 +25,14 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/bom"
 	"github.com/opencmq/cmq/internal/base/httpclient"
+	"github.com/opencmq/cmq/internal/iam/secret"
 )
 
 // ServiceAccountDir is where Kubernetes mounts the credentials of a pod.
 const ServiceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
+
+// secretVariable names the file with the cluster secret.
+const secretVariable = "CMQ_CLUSTER_SECRET_FILE"
 
 const (
 	requestTimeout = 15 * time.Second
@@ -42,6 +46,7 @@ type Client struct {
 	tokenFile string // is read for each request, because the kubelet replaces the token
 	http      *http.Client
 	toPods    http.RoundTripper
+	secret    *secret.Ring // the cluster secret; nil in the steps that do not need it
 }
 
 // InCluster returns the client for a process in a pod. env looks up environment variables, and dir has the credentials of the
@@ -60,10 +65,18 @@ func InCluster(env func(string) string, dir string) (*Client, error) {
 	if !roots.AppendCertsFromPEM(ca) {
 		return nil, fmt.Errorf("%s has no certificate", filepath.Join(dir, "ca.crt"))
 	}
+	var ring *secret.Ring
+	if file := env(secretVariable); file != "" {
+		var err error
+		ring, err = secret.Read(file)
+		if err != nil {
+			return nil, err
+		}
+	}
 	return &Client{
 		server: "https://" + net.JoinHostPort(host, port), namespace: strings.TrimSpace(string(namespace)), tokenFile: filepath.Join(dir, "token"),
 		http:   httpclient.New(httpclient.Transport(httpclient.Options{TLS: &tls.Config{RootCAs: roots}}), requestTimeout),
-		toPods: httpclient.Transport(httpclient.Options{Dial: dialPod}),
+		toPods: httpclient.Transport(httpclient.Options{Dial: dialPod}), secret: ring,
 	}, nil
 }
 
@@ -115,12 +128,16 @@ func (c *Client) api(ctx context.Context, method, path string, request, response
 
 // admin returns a client for the admin address of a pod.
 func (c *Client) admin(p *pod) *adminapi.Client {
-	return &adminapi.Client{URL: "http://" + p.adminAddress(), Timeout: requestTimeout, Transport: c.toPods}
+	client := &adminapi.Client{URL: "http://" + p.adminAddress(), Timeout: requestTimeout, Transport: c.toPods}
+	if c.secret != nil {
+		client.Credentials = adminapi.Credentials{ID: adminapi.SecretID, Key: c.secret.Key(adminapi.SecretUse)}
+	}
+	return client
 }
 
 // dialPod uses TLS if the pod offers it, because during a rollout some pods may require TLS while others have none.
 // Like the kubelet's probes, it does not verify the certificate, which cannot name the pod's IP address. The requests
-// carry no credentials, and read only public endpoints.
+// only read, and a signature does not reveal the secret.
 func dialPod(ctx context.Context, _, address string) (net.Conn, error) {
 	return adminapi.DialPreferringTLS(ctx, address, &tls.Config{InsecureSkipVerify: true}, func() {})
 }

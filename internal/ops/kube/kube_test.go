@@ -16,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/iam/secret"
 )
 
 // fakeCluster is an API server with the StatefulSet "shop", and the admin addresses of its pods. test/kubernetes uses the real ones.
@@ -34,12 +35,21 @@ type fakeCluster struct {
 	template podSpec         // of the StatefulSet
 	state    adminapi.State  // of every node
 	levels   adminapi.Levels // likewise
+	secret   *secret.Ring    // likewise
 }
 
 func (f *fakeCluster) client(t *testing.T) *Client {
 	token := filepath.Join(t.TempDir(), "token")
 	require.NoError(t, os.WriteFile(token, []byte("secret\n"), 0o600))
-	return &Client{server: "https://api", namespace: "queues", tokenFile: token, http: &http.Client{Transport: f}, toPods: f}
+	file := filepath.Join(t.TempDir(), "cluster-secret")
+	require.NoError(t, os.WriteFile(file, []byte(secret.New()), 0o600))
+	ring, err := secret.Read(file)
+	require.NoError(t, err)
+	f.secret = ring
+	return &Client{
+		server: "https://api", namespace: "queues", tokenFile: token, http: &http.Client{Transport: f}, toPods: f,
+		secret: ring,
+	}
 }
 
 func (f *fakeCluster) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -55,6 +65,10 @@ func (f *fakeCluster) answer(r *http.Request) (int, any) {
 	last := path.Base(r.URL.Path)
 	if (r.Header.Get("Authorization") == "Bearer secret") != (r.URL.Host == "api") {
 		return http.StatusUnauthorized, object{"message": "the token is for the API server, and only for it"}
+	}
+	signature, _ := adminapi.SignatureOf(r)
+	if r.URL.Host != "api" && !signature.SignedBy(r, nil, f.secret.Key(adminapi.SecretUse)) {
+		return http.StatusUnauthorized, object{"message": "the request is not signed with the cluster secret"}
 	}
 	if status := f.refuse[last]; status != 0 {
 		return status, object{"message": "refused"}
@@ -86,7 +100,7 @@ func (f *fakeCluster) answer(r *http.Request) (int, any) {
 		return http.StatusOK, f.state
 	case r.URL.Path == adminapi.GetLevels.Path:
 		return http.StatusOK, f.levels
-	case r.URL.RequestURI() != adminapi.CanStop.Path+"?node=7":
+	case r.URL.Path != adminapi.CanStop.Path, r.URL.Query().Get("node") != "7", r.URL.Query().Has(adminapi.IgnoreFiles):
 		return http.StatusBadRequest, nil
 	}
 	return http.StatusOK, nil

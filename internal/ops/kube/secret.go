@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/iam/secret"
 )
 
@@ -46,6 +47,16 @@ func (c *Client) EnsureSecret(ctx context.Context, name string, labels map[strin
 			"cluster-secret": secret.New(),
 		},
 	}, nil)
+}
+
+// StoreMetricsToken writes the token of the cluster secret into the key "token" of an existing Secret.
+func (c *Client) StoreMetricsToken(ctx context.Context, name string) error {
+	if c.secret == nil {
+		return fmt.Errorf("%s is not set; set it to the file with the cluster secret", secretVariable)
+	}
+	token := adminapi.MetricsToken(c.secret.Key(adminapi.MetricsTokenUse))
+	path := "/api/v1/namespaces/" + c.namespace + "/secrets/" + name
+	return c.api(ctx, http.MethodPatch, path, object{"stringData": object{"token": token}}, nil)
 }
 
 func (c *Client) anyNodeRuns(ctx context.Context, set *statefulSet) (bool, error) {

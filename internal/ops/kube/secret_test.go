@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
 func TestEnsureSecretGivesEachNewClusterItsOwnKeys(t *testing.T) {
@@ -36,4 +38,15 @@ func TestEnsureSecretCreatesNoneIfNodesMayRun(t *testing.T) {
 		require.ErrorContains(t, f.client(t).EnsureSecret(t.Context(), "shop", nil), problem)
 		require.Empty(t, f.actions)
 	}
+}
+
+func TestMetricsTokenComesFromTheClusterSecret(t *testing.T) {
+	f := &fakeCluster{}
+	c := f.client(t)
+	require.NoError(t, c.StoreMetricsToken(t.Context(), "shop-metrics"))
+	token := adminapi.MetricsToken(f.secret.Key(adminapi.MetricsTokenUse))
+	require.Equal(t, []string{`{"stringData":{"token":"` + token + `"}}`}, f.actions)
+
+	c.secret = nil
+	require.ErrorContains(t, c.StoreMetricsToken(t.Context(), "shop-metrics"), secretVariable)
 }

@@ -151,7 +151,7 @@ func (m *Manager) WhyCannotStart(next *secret.Ring) string {
 
 // refusalLocked says why the node could not start with the keys that it read last, or returns "".
 func (m *Manager) refusalLocked() string {
-	if m.badNewKey { // the cause may quote a command's standard error, and a node's state needs no permission
+	if m.badNewKey { // the cause may quote a command's standard error, and a node's state goes into support bundles
 		return "the new key is malformed, or differs each time it is read; the node's log has the cause"
 	}
 	return describeMissing(m.neededLocked(), m.offered)

@@ -98,7 +98,7 @@ shutdownSeconds: 45
 # Who may reach which port. Clients may come from anywhere, other nodes from the cluster's own pods only.
 networkPolicy:
   enabled: true
-  # Who may reach port 7673 for metrics, beside the pods of the cluster. It serves profiles too.
+  # Who may reach port 7673 for metrics, beside the pods of the cluster. Prometheus also needs the token in the secret NAME-metrics.
   metricsFrom: []
 #   - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
 

@@ -133,7 +133,8 @@ func TestAdminPermissionMatrix(t *testing.T) {
 				valid := name == "administrator" || name == "root" || name == "manager" || name == "configured"
 				allowed := route.Access == adminapi.AnyKey && valid || route.Access == adminapi.AccountAdmin && name == "administrator"
 				clients := []*adminapi.Client{atClientAddress(c, key)}
-				if route.Access != adminapi.Public && !route.InMemory && name != "unsigned" && name != "operator" {
+				local := route.Access == adminapi.Public || route.Access.IsDiagnostic() // the test is a local operator
+				if !local && !route.InMemory && name != "unsigned" && name != "operator" {
 					clients = append(clients, atAdminAddress(c, key))
 				}
 				for _, at := range clients {

@@ -19,12 +19,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/test/support/loopback"
 	"github.com/opencmq/cmq/test/support/subprocess"
 )
@@ -188,6 +191,9 @@ func (c *Cluster) add(a, enter, seeds []string) *Node {
 		n.secret = name + ".secret"
 		require.NoError(c.t, os.WriteFile(n.secret, secret, 0o600))
 		text += fmt.Sprintf("cluster.secret_file: %q\n", n.secret)
+		if o.Home != nil {
+			SignRequestsTo(n.Admin, n.secret)
+		}
 	}
 	if o.Encrypt {
 		n.KeyFile = name + ".key"
@@ -344,9 +350,30 @@ func (c *Cluster) WaitReady(n *Node) {
 
 var admin = &http.Client{Timeout: 10 * time.Second}
 
+// secretFiles has the path of a node's cluster secret by its admin address.
+var secretFiles sync.Map
+
+// SignRequestsTo makes Get sign its requests to an admin address with the secret in a file. A node in another network
+// namespace needs that.
+func SignRequestsTo(admin, secretFile string) { secretFiles.Store(admin, secretFile) }
+
 // Get reads url; an answer that is not 200 is an error.
 func Get(url string) (string, error) {
-	resp, err := admin.Get(url)
+	req, err := http.NewRequest(http.MethodGet, url, nil)
+	if err != nil {
+		return "", err
+	}
+	if file, ok := secretFiles.Load(req.URL.Host); ok {
+		ring, err := secret.Read(file.(string))
+		if err != nil {
+			return "", err
+		}
+		query := req.URL.Query()
+		query.Set("once", rand.Text()) // a node accepts each signature once
+		req.URL.RawQuery = query.Encode()
+		adminapi.Sign(req, nil, adminapi.SecretID, ring.Key(adminapi.SecretUse), time.Now())
+	}
+	resp, err := admin.Do(req)
 	if err != nil {
 		return "", err
 	}

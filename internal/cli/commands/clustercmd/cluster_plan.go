@@ -19,7 +19,7 @@ func clusterPlanCommand(a *app.App) *cobra.Command {
 			"and what blocks them. With cluster.balance: on, the cluster makes these moves automatically. With off, it makes only the moves\n" +
 			"that cmq node drain requests, and this command shows what balancing would do.\n\n" +
 			"The second part shows the queues and topics that the controller would split, move or merge because of their load, with the reason\n" +
-			"and any obstacle. It is shown even with cluster.spread: off, and needs operator permissions.",
+			"and any obstacle. It is shown even with cluster.spread: off.",
 	}
 	o := a.OperatorFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -28,7 +28,7 @@ func clusterPlanCommand(a *app.App) *cobra.Command {
 			return err
 		}
 		queues, unknown := app.Fetch(cmd, o, adminapi.GetPlan, nil)
-		if unknown != nil { // the plan for replicas needs no permissions, so it is still shown
+		if unknown != nil { // the plan for replicas is still shown
 			fmt.Fprintf(a.Stderr, "cmq: cannot show the plan for queues and topics: %v\n", unknown)
 		}
 		if a.Output == "json" {

@@ -80,13 +80,12 @@ func clusterStatusCommand(a *app.App) *cobra.Command {
 			"You can ask any node. It queries the other nodes, so you need not reach their admin addresses.\n" +
 			"Exit codes: 0 healthy, 1 a problem was found, 2 some nodes could not be queried. Alarms and notices do not change the exit code.",
 	}
-	o := &app.Operator{App: a}
-	a.AdminFlag(cmd, &o.Admin)
+	o := a.OperatorFlags(cmd)
 	sets := cmd.Flags().Bool("sets", false, "also show each replica set: its leader, its nodes, and how far each replica is behind")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := interrupt.Context(cmd.Context())
 		defer stop()
-		client, err := o.UnsignedClient()
+		client, err := o.Client()
 		if err != nil {
 			return errors.New(err.Error()) // exit code 1, because 2 means that nodes could not be queried
 		}

@@ -23,6 +23,8 @@ type doctorOptions struct {
 	admin  string
 	config string
 	all    bool
+
+	operator *app.Operator
 }
 
 // noticesHelp is part of the help of cmq doctor and cmq cluster status.
@@ -49,6 +51,7 @@ func Doctor(a *app.App) *cobra.Command {
 	f.StringVar(&d.admin, "admin", "", "admin address of a running node, for example http://127.0.0.1:7673")
 	f.BoolVar(&d.all, "all", false, "with --admin: also check the other nodes of the cluster")
 	f.StringVar(&d.config, "config", "", "the node's configuration file, from which data_dir, the storage keys and the free-space limits are read")
+	d.operator = a.CredentialFlags(cmd)
 	a.ServerCAFlag(cmd)
 	app.StorageKeyFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -84,7 +87,8 @@ func (d *doctorOptions) check(cmd *cobra.Command, args []string) ([]doctor.Repor
 		}
 		ctx, stop := interrupt.Context(cmd.Context())
 		defer stop()
-		client, err := (&app.Operator{App: d.app, Admin: d.admin}).UnsignedClient()
+		d.operator.Admin = d.admin
+		client, err := d.operator.Client()
 		if err != nil {
 			return nil, exit.UncheckedError{Err: err}
 		}

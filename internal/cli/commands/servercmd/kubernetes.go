@@ -28,9 +28,11 @@ func Kubernetes(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "kubernetes", Short: "internal commands that the Helm chart runs in its pods",
 		Long: "The jobs and the init containers of the Helm chart run these commands. They use the service account of their pod.\n" +
+			"They sign their requests to the nodes with the secret in CMQ_CLUSTER_SECRET_FILE.\n" +
 			"docs/operate/kubernetes.md describes the chart.",
 	}
 	cmd.AddCommand(kubernetesRollout(a), kubernetesPrepare(a), kubernetesNodeConfig(a), kubernetesSecret(a), kubernetesAwaitRestore(a))
+	cmd.AddCommand(kubernetesMetricsToken(a))
 	return cmdline.Group(cmd)
 }
 
@@ -161,6 +163,22 @@ func kubernetesSecret(a *app.App) *cobra.Command {
 			return err
 		}
 		return c.EnsureSecret(cmd.Context(), args[0], *labels)
+	}
+	return cmd
+}
+
+func kubernetesMetricsToken(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "metrics-token SECRET", Short: "write the token for Prometheus into an existing secret",
+		Args: cmdline.ExactArgs("SECRET"),
+	}
+	s := chartStepFlags(a, cmd, false)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		c, err := s.client()
+		if err != nil {
+			return err
+		}
+		return c.StoreMetricsToken(cmd.Context(), args[0])
 	}
 	return cmd
 }

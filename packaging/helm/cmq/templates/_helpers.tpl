@@ -147,7 +147,8 @@ securityContext:
 {{- end }}
 {{- end }}
 
-{{/* The pod template of a job; the argument is a list of the chart's context, the name of the job and its service account, and the arguments. */}}
+{{/* The pod template of a job; the argument is a list of the chart's context, the name of the job and its service account, and the arguments.
+With a fourth element, the pod gets the cluster secret. A variable names the file, because the image of 0.9.0 would refuse a flag. */}}
 {{- define "cmq.jobPod" -}}
 {{- $chart := index . 0 -}}
 metadata: {{- include "cmq.jobPodMetadata" $chart | nindent 2 }}
@@ -158,6 +159,12 @@ spec:
     - name: cmq
       args: {{ toJson (index . 2) }}
       {{- include "cmq.helperContainer" $chart | nindent 6 }}
+  {{- if gt (len .) 3 }}
+      env: [{name: CMQ_CLUSTER_SECRET_FILE, value: /etc/cmq/cluster-secret}]
+      volumeMounts: [{name: cluster-secret, mountPath: /etc/cmq, readOnly: true}]
+  volumes:
+    - {{ include "cmq.secretVolume" (list "cluster-secret" (include "cmq.secret" $chart) "cluster-secret") }}
+  {{- end }}
 {{- end }}
 
 {{/* The init container and the volumes with which a job runs --check-config: with the image, the variables and the files of the first pod, but

@@ -8,11 +8,11 @@
 apiVersion: batch/v1
 kind: Job
 metadata: {{- $metadata | nindent 2 }}
-    helm.sh/hook-weight: "1"
+    helm.sh/hook-weight: "2"  # after the job that creates the secret
 spec:
   backoffLimit: 0
   ttlSecondsAfterFinished: 86400
-  template: {{- include "cmq.jobPod" (list . (printf "%s-prepare" $name) $args) | nindent 4 }}
+  template: {{- include "cmq.jobPod" (list . (printf "%s-prepare" $name) $args "with secret") | nindent 4 }}
 ---
 apiVersion: v1
 kind: ServiceAccount

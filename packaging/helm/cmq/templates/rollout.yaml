@@ -13,8 +13,10 @@ metadata:
     argocd.argoproj.io/hook: Sync
 spec:
   ttlSecondsAfterFinished: 86400
-  {{- $pod := include "cmq.jobPod" (list . (printf "%s-rollout" $name) (list "kubernetes" "rollout" $name)) | fromYaml }}
-  {{- $_ := merge $pod.spec (include "cmq.checkConfig" . | fromYaml) }}
+  {{- $pod := include "cmq.jobPod" (list . (printf "%s-rollout" $name) (list "kubernetes" "rollout" $name) "with secret") | fromYaml }}
+  {{- $check := include "cmq.checkConfig" . | fromYaml }}
+  {{- $_ := set $pod.spec "initContainers" $check.initContainers }}
+  {{- $_ = set $pod.spec "volumes" (concat $check.volumes $pod.spec.volumes) }}
   template: {{- toYaml $pod | nindent 4 }}
 {{- end }}
 ---
