@@ -122,8 +122,8 @@ func (s *linkScene) lasts() {
 // requireStatus checks what cmq cluster status says at each node.
 func (s *linkScene) requireStatus(want string) {
 	for _, n := range s.Nodes {
-		status := exec.Command(cmq, "cluster", "status", "--admin", n.Admin, "--secret-file", n.SecretFile())
-		output, _ := status.CombinedOutput() // it exits with 1 if it finds a problem
+		cmd := exec.Command(cmq, "cluster", "status", "--admin", n.Admin, "--secret-file", n.SecretFile())
+		output, _ := cmd.CombinedOutput() // it exits with 1 if it finds a problem
 		status := string(output)
 		assert.Contains(s.t, status, want, "at node %d", n.ID)
 		assert.NotContains(s.t, status, "cmq recover", "at node %d", n.ID)
