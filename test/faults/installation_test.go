@@ -60,6 +60,7 @@ func TestInstallationIsClosedToStrangers(t *testing.T) {
 		secrets = append(secrets, strings.TrimSpace(nodes[0].run(nodeUser, "cat /etc/cmq/"+name)))
 	}
 	requireOnlyHealth(t, other, "10.0.0.1", secrets)
+	requireOnlyHealth(t, nodes[0], "127.0.0.1", secrets)
 	requireCannotJoin(t, other, "10.0.0.4:8672", nodes[0])
 	requireCannotJoin(t, nodes[0], "10.0.0.1:8672", nodes[0])
 	readable := nodes[0].run(strangerUser, "find /etc/cmq /var/lib/cmq -type f -readable 2>/dev/null || true")
