@@ -18,17 +18,28 @@ type Change struct {
 // changeBuilder builds the Change for one unit.
 type changeBuilder struct {
 	command.Builder
+	unit     api.ShardID
 	borrowed int // messages in a shared batch
 	err      error
 }
 
+// changeBuilders has one builder for each of several units.
+type changeBuilders struct {
+	byUnit map[api.ShardID]*changeBuilder
+	all    []*changeBuilder // the same builders, in the order in which they were added
+}
+
 // builderOf returns the builder of a unit, and first adds it to builders if necessary.
-func (b *Broker) builderOf(builders map[api.ShardID]*changeBuilder, unit api.ShardID) *changeBuilder {
-	c := builders[unit]
+func (b *Broker) builderOf(builders *changeBuilders, unit api.ShardID) *changeBuilder {
+	c := builders.byUnit[unit]
 	if c == nil {
-		c = new(changeBuilder)
+		c = &changeBuilder{unit: unit}
 		c.Reset(command.Header{Level: b.level.ForReplication()})
-		builders[unit] = c
+		if builders.byUnit == nil {
+			builders.byUnit = make(map[api.ShardID]*changeBuilder)
+		}
+		builders.byUnit[unit] = c
+		builders.all = append(builders.all, c)
 	}
 	return c
 }
@@ -43,23 +54,23 @@ type unitPart struct {
 // ExtractChanges returns the changes that a batch made to the wanted units. The batch must be the one just applied, and out its
 // output.
 func (b *Broker) ExtractChanges(batch *command.Batch, out *Output, wanted func(api.ShardID) bool) map[api.ShardID]Change {
-	builders := make(map[api.ShardID]*changeBuilder)
+	var builders changeBuilders
 	var messages []command.Stored
 	var parts []unitPart
 	var op command.Op
 	for i, ops := 0, batch.Ops(); ops.Next(&op); i++ {
 		parts = b.appendParts(parts[:0], &op, &out.Results[i], wanted)
 		for _, part := range parts {
-			c := b.builderOf(builders, part.unit)
+			c := b.builderOf(&builders, part.unit)
 			messages, c.err = b.appendWithIDs(messages[:0], batch, op.First, part.indexes, c.err)
 			if c.err == nil {
 				c.AddStored(part.op, messages)
 			}
 		}
 	}
-	changes := make(map[api.ShardID]Change, len(builders))
-	for unit, c := range builders {
-		changes[unit] = Change{c.Finish(b.TimeOf(unit, b.time)), c.Slots(), c.err}
+	changes := make(map[api.ShardID]Change, len(builders.all))
+	for _, c := range builders.all {
+		changes[c.unit] = Change{c.Finish(b.TimeOf(c.unit, b.time)), c.Slots(), c.err}
 	}
 	return changes
 }

@@ -17,10 +17,10 @@ type SharedChanges struct {
 // wanted unit. It returns nil if there are none, or if a message is damaged; ExtractChanges then says whose it is.
 func (b *Broker) ExtractSharedChanges(batch *command.Batch, out *Output, wanted func(api.ShardID) bool) *SharedChanges {
 	builders := b.buildersOfSharingUnits(batch, out, wanted)
-	if len(builders) == 0 {
+	if len(builders.all) == 0 {
 		return nil
 	}
-	shares := func(unit api.ShardID) bool { return builders[unit] != nil }
+	shares := func(unit api.ShardID) bool { return builders.byUnit[unit] != nil }
 	var messages []command.Stored
 	var parts []unitPart
 	var op command.Op
@@ -37,17 +37,17 @@ func (b *Broker) ExtractSharedChanges(batch *command.Batch, out *Output, wanted 
 			for k, index := range part.indexes {
 				slots[k] = slotOf[index]
 			}
-			builders[part.unit].AddBorrowing(part.op, slots)
-			builders[part.unit].borrowed += len(slots)
+			builders.byUnit[part.unit].AddBorrowing(part.op, slots)
+			builders.byUnit[part.unit].borrowed += len(slots)
 		}
 	}
 	shared := &SharedChanges{
 		Messages: command.NewSharedBatch(b.level, b.index, messages),
 		Slots:    len(messages),
-		Changes:  make(map[api.ShardID]Change, len(builders)),
+		Changes:  make(map[api.ShardID]Change, len(builders.all)),
 	}
-	for unit, c := range builders {
-		shared.Changes[unit] = Change{Data: c.Finish(b.TimeOf(unit, b.time)), Slots: c.borrowed}
+	for _, c := range builders.all {
+		shared.Changes[c.unit] = Change{Data: c.Finish(b.TimeOf(c.unit, b.time)), Slots: c.borrowed}
 	}
 	return shared
 }
@@ -55,11 +55,10 @@ func (b *Broker) ExtractSharedChanges(batch *command.Batch, out *Output, wanted 
 // buildersOfSharingUnits returns an empty builder for each unit that ExtractSharedChanges covers.
 func (b *Broker) buildersOfSharingUnits(
 	batch *command.Batch, out *Output, wanted func(api.ShardID) bool,
-) map[api.ShardID]*changeBuilder {
+) (builders changeBuilders) {
 	if !out.spreadToSeveral() {
-		return nil
+		return builders
 	}
-	builders := make(map[api.ShardID]*changeBuilder)
 	firstUnit := make([]api.ShardID, batch.Slots) // by slot
 	var op command.Op
 	for i, ops := 0, batch.Ops(); ops.Next(&op); i++ {
@@ -74,8 +73,8 @@ func (b *Broker) buildersOfSharingUnits(
 				case 0, t.id:
 					*first = t.id
 				default:
-					b.builderOf(builders, *first)
-					b.builderOf(builders, t.id)
+					b.builderOf(&builders, *first)
+					b.builderOf(&builders, t.id)
 				}
 			}
 		}
