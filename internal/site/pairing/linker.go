@@ -115,7 +115,10 @@ func (l *Linker) changeLink(ctx context.Context, c *adminapi.LinkChange) (*admin
 	}
 	table = l.meta.Table()
 	result.Site, result.Paused = l.pair.localSite(table), table.Sites().Paused
-	return result, l.pair.setPair()
+	// With a lost cluster secret, the link stays down and WatchPair reports that. The operator must still be able to
+	// end the link, which begins with a dry run.
+	_ = l.pair.setPair()
+	return result, nil
 }
 
 func errNoLink() error {
