@@ -48,7 +48,7 @@ func introduceSecret(t *testing.T) {
 	for _, n := range c.Nodes {
 		c.Edit(n, func(yaml string) string { return yaml + "cluster.secret_file: " + secret + "\n" })
 	}
-	require.ErrorContains(t, checkConfig(this, one), "node 2, 3 has never used the cluster secret")
+	require.ErrorContains(t, checkConfig(this, one), "has never used it with nodes 2, 3")
 
 	// An operator who upgrades too early can go back.
 	stop(t, c, one)

@@ -58,6 +58,11 @@ func JoinConfig(j Joiner, from Node) adminapi.NodeConfig {
 		case name == "site.addr":
 			_, port, _ := net.SplitHostPort(s.Value)
 			value = fmt.Sprintf("%q", at(port))
+		case name == "peer.cert_file" || name == "peer.key_file":
+			old, own := fmt.Sprint("node-", from.ID), fmt.Sprint("node-", j.ID) // as cmq cert node names the files
+			rename := strings.NewReplacer(old+".pem", own+".pem", old+"-key.pem", own+"-key.pem").Replace
+			value = rename(value)
+			step = rename(step)
 		case s.SecretFile != "":
 			name, value = name+"_file", fmt.Sprintf("%q", s.SecretFile)
 			step = fmt.Sprintf("put the %s of node %d into %s", s.Name, from.ID, s.SecretFile)

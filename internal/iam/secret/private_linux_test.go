@@ -45,6 +45,15 @@ func TestFilesOfAnotherUser(t *testing.T) {
 	_, err := secret.Read(path)
 	require.ErrorContains(t, err, "(mode 0640): chmod 600 "+path, "the file must stay with the service's user")
 
+	data := t.TempDir()
+	require.NoError(t, os.Chown(data, service, -1))
+	require.NoError(t, os.Chown(path, 0, 0))
+	require.NoError(t, os.Chmod(path, 0o644))
+	cure := "chown 54321 " + path + ", and chmod 600 " + path
+	require.ErrorContains(t, secret.CheckPrivate(path, data), cure)
+	_, err = secret.Read(path, data)
+	require.ErrorContains(t, err, cure)
+
 	require.NoError(t, os.Chown(path, 0, service))
 	require.NoError(t, os.Chmod(path, 0o644))
 	require.ErrorContains(t, secret.CheckPrivate(path), "(mode 0644): chmod 640 "+path)

@@ -13,7 +13,7 @@ import (
 
 // checkPrivate requires a file that only its owner can access. The group may read it if root owns the file, because that is how
 // Kubernetes (fsGroup) and system packages pass a secret to a service that does not run as root.
-func checkPrivate(path string, st fs.FileInfo) error {
+func checkPrivate(path string, st fs.FileInfo, dataDirs []string) error {
 	mode := st.Mode().Perm()
 	owner, ok := st.Sys().(*syscall.Stat_t)
 	byRoot := ok && owner.Uid == 0
@@ -21,13 +21,22 @@ func checkPrivate(path string, st fs.FileInfo) error {
 		return nil
 	}
 	advice := "chmod 600 " + path
-	switch self := os.Getuid(); {
+	switch reader := nodeUser(dataDirs); {
 	case byRoot && owner.Gid != 0: // the service reads the file through its group
 		advice = "chmod 640 " + path
-	case ok && self != 0 && int(owner.Uid) != self: // after chmod alone, this user could no longer read the file
-		advice = fmt.Sprintf("chown %s %s, and %s", userName(self), path, advice)
+	case ok && reader != 0 && int(owner.Uid) != reader: // after chmod alone, the node could no longer read the file
+		advice = fmt.Sprintf("chown %s %s, and %s", userName(reader), path, advice)
 	}
 	return fmt.Errorf("is readable by users other than its owner (mode %04o): %s. In Kubernetes, give the volume defaultMode: 0400, and the pod an fsGroup; in Docker, give the secret mode: 0400", mode, advice)
+}
+
+// nodeUser returns the user who must be able to read a file: this user, or the owner of the data if root runs a check.
+func nodeUser(dataDirs []string) int {
+	var dir syscall.Stat_t
+	if os.Getuid() == 0 && len(dataDirs) > 0 && syscall.Stat(dataDirs[0], &dir) == nil {
+		return int(dir.Uid)
+	}
+	return os.Getuid()
 }
 
 // explainDenied explains why this user cannot open the file, and how to fix that.

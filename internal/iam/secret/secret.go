@@ -48,6 +48,9 @@ type Ring struct {
 	failed    bool          // the last reload has returned an error; guarded by reloading
 }
 
+// LostAddress replaces a URL that was encrypted with a lost secret. No name in the domain invalid resolves.
+const LostAddress = "https://lost-secret.invalid/"
+
 // Guard lets the code that uses a ring refuse a reload, because only that code knows which lines are still needed.
 type Guard struct {
 	Check    func(ctx context.Context, next *Ring) error // an error refuses the new content
@@ -84,7 +87,7 @@ func (r *Ring) read(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("%s is inside the data directory %s, so copies and backups would contain the secret; move it elsewhere, for example to /etc/cmq", r.path, dir)
 		}
 	}
-	return readFile(r.path)
+	return readFile(r.path, r.dataDirs)
 }
 
 // readLines returns the secrets of the source, and the fingerprints that it declares lost.
@@ -202,19 +205,20 @@ func resolved(path string) string {
 }
 
 // CheckPrivate returns an error, with the cure, if other users can read a file with a secret. It accepts a path that
-// names no regular file, because the code that reads the file reports that.
-func CheckPrivate(path string) error {
+// names no regular file, because the code that reads the file reports that. The cure keeps the file readable for
+// the owner of the data.
+func CheckPrivate(path string, dataDirs ...string) error {
 	st, err := os.Stat(path)
 	if err != nil || !st.Mode().IsRegular() {
 		return nil
 	}
-	if err := checkPrivate(path, st); err != nil {
+	if err := checkPrivate(path, st, dataDirs); err != nil {
 		return fmt.Errorf("%s %w", path, err)
 	}
 	return nil
 }
 
-func readFile(path string) (string, error) {
+func readFile(path string, dataDirs []string) (string, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return "", fmt.Errorf("%s does not exist; copy it from another node of the cluster, or create the cluster's first secret with: cmq cluster secret %s", path, path)
@@ -233,7 +237,7 @@ func readFile(path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s cannot be read: %w", path, err)
 	}
-	if err := checkPrivate(path, st); err != nil {
+	if err := checkPrivate(path, st, dataDirs); err != nil {
 		return "", fmt.Errorf("%s %w", path, err)
 	}
 	data, err := io.ReadAll(io.LimitReader(f, maxFile+1))

@@ -28,7 +28,7 @@ type Agent struct {
 	Log      Log       `koanf:"log"`
 	Shutdown AgentStop `koanf:"shutdown"`
 
-	inline []File // see Config.inline
+	inline []inlineSecret // see Config.inline
 }
 
 // AgentPush says where an agent delivers.

@@ -62,7 +62,8 @@ func TestAgentProblems(t *testing.T) {
 			want: `configuration: --push-allow: push.allow has "10.0.0", which is neither a range of addresses, such as 10.0.0.0/8 or fd00::/8, nor an address`},
 		"a key of servers": {file: "name: a\npush: {allow: [10.0.0.0/8]}\nhttp: {addr: \"a:1\"}\n", want: `configuration: agent.yaml:3: unknown key "http"`},
 		"both secrets": {env: []string{"CMQ_SECRET_KEY=x"}, args: []string{"--name=a", "--push-allow=10.0.0.0/8", "--secret-key-file=f"},
-			want: `configuration: --secret-key-file: secret_key_file and secret_key (CMQ_SECRET_KEY) are both given; keep one`},
+			want: `configuration: --secret-key-file: secret_key_file and secret_key (CMQ_SECRET_KEY) are both given; ` +
+				`keep one, for example with: unset CMQ_SECRET_KEY`},
 		"the rest": {args: []string{"--name=a", "--push-allow=10.0.0.0/8", "--log-level=loud", "--secret-id=a b", "--shutdown-deadline=1ms"},
 			want: "configuration has 3 problems:\n  --secret-id: secret_id has spaces or characters outside ASCII\n" +
 				"  --shutdown-deadline: shutdown.deadline is 1ms; give a duration from 1s to 1h\n  --log-level: log.level is \"loud\"; give one of debug, info, warn, error"},

@@ -54,6 +54,7 @@ func TestClientsUseTLSUnlessTheOperatorSaysOtherwise(t *testing.T) {
 		"TCP on all interfaces":   {variables: "CMQ_TCP_ADDR=:7671", refusal: "tcp.addr is :7671"},
 		"host name":               {variables: "CMQ_HTTP_ADDR=node1:7670", refusal: "http.addr is node1:7670"},
 		"empty means unset":       {variables: "CMQ_TLS_REQUIRED= CMQ_HTTP_ADDR=:1", refusal: "http.addr is :1"},
+		"old data on the network": {level: old, variables: "CMQ_HTTP_ADDR=:1", refusal: "and tls.required: true"},
 		"network without TLS":     {variables: optional + "CMQ_HTTP_ADDR=:7670"},
 		"certificate":             {variables: withCertificate + "CMQ_HTTP_ADDR=:7670", required: true},
 		"certificate, new data":   {level: old + 1, variables: withCertificate, required: true},
@@ -100,6 +101,16 @@ func TestNewNodeInheritsTheChoiceOfTLS(t *testing.T) {
 		require.Equal(t, tlsDigest(&member), tlsDigest(&added), variables)
 		require.Equal(t, member.TLS.RefusesPlaintext(), added.TLS.RefusesPlaintext(), variables)
 	}
+}
+
+func TestNewNodeGetsTheNamesOfItsOwnCertificate(t *testing.T) {
+	var member config.Config
+	member.Peer.CertFile = "/etc/cmq/node-1.pem"
+	member.Peer.KeyFile = "/etc/cmq/node-1-key.pem"
+	printed := drift.JoinConfig(drift.Joiner{ID: 4}, drift.Node{ID: 1, Settings: member.Shared()})
+	require.Contains(t, printed.YAML, `cert_file: "/etc/cmq/node-4.pem"`)
+	require.Contains(t, printed.YAML, `key_file: "/etc/cmq/node-4-key.pem"`)
+	require.NotContains(t, fmt.Sprint(printed), "node-1")
 }
 
 func tlsDigest(c *config.Config) string {

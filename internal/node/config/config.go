@@ -47,7 +47,7 @@ type Config struct {
 
 	idAt, secretAt string
 	// inline has the secrets that are written in the configuration file, even if another source overrides them.
-	inline []File
+	inline []inlineSecret
 }
 
 // KeyFrom names the sources of the access key's ID and secret, such as a line of a file or a variable. A name is empty if the value

@@ -202,9 +202,11 @@ func TestProblems(t *testing.T) {
 		"secret file": {file: "-", env: []string{"CMQ_SECRET_ID=a"}, args: []string{"--auth-secret-key-file", "/does/not/exist"},
 			want: `configuration: --auth-secret-key-file: auth.secret_key_file /does/not/exist: cannot be opened: no such file or directory`},
 		"both secrets": {file: "-", env: append([]string{"CMQ_SECRET_KEY_FILE=x"}, keyEnv...),
-			want: `configuration: CMQ_SECRET_KEY_FILE: auth.secret_key_file and auth.secret_key (CMQ_SECRET_KEY) are both given; keep one`},
+			want: `configuration: CMQ_SECRET_KEY_FILE: auth.secret_key_file and auth.secret_key (CMQ_SECRET_KEY) ` +
+				`are both given; keep one, for example with: unset CMQ_SECRET_KEY`},
 		"secret of another shell beside the file of the right one": {file: "auth:\n  secret_id: x\n  secret_key_file: y\n", env: keyEnv,
-			want: `configuration: cmq.yaml:3: auth.secret_key_file and auth.secret_key (CMQ_SECRET_KEY) are both given; keep one`},
+			want: `configuration: cmq.yaml:3: auth.secret_key_file and auth.secret_key (CMQ_SECRET_KEY) ` +
+				`are both given; keep one, for example with: unset CMQ_SECRET_KEY`},
 		"wrong value of a variable": {file: "auth: {secret_id: a, secret_key: x}\n", env: []string{"CMQ_SECRET_ID=a", "CMQ_SECRET_KEY=b c"},
 			want: `configuration: CMQ_SECRET_KEY: auth.secret_key has spaces or characters outside ASCII`},
 		"no connections": {env: keyEnv, args: []string{"--push-host-connections=-1"},

@@ -147,7 +147,7 @@ func (l *loader) allProblems(found Problems) error {
 	for _, p := range found {
 		section, _, _ := strings.Cut(p.Key, ".")
 		if !l.fileIgnored && !l.reported[p.Key] && !l.reported[section] {
-			l.report(l.source[p.Key], p.Key, p.Text)
+			l.report(cmp.Or(p.Source, l.source[p.Key]), p.Key, p.Text)
 		}
 	}
 	if len(l.problems) > 0 {
@@ -165,8 +165,8 @@ type loader struct {
 	reported    map[string]bool   // keys and sections for which a problem has been reported
 	fileIgnored bool              // the file could not be used, so it is unknown which settings are really missing
 	problems    Problems
-	unknown     int    // the number of unknown keys
-	inline      []File // see Config.inline
+	unknown     int            // the number of unknown keys
+	inline      []inlineSecret // see Config.inline
 
 	accessKey [locationCount]KeyLocation
 }
@@ -316,7 +316,7 @@ func (l *loader) walk(path, prefix string, m *yaml.Node) (duplicates bool) {
 			}
 			l.recordKeyPart(inFile, name, at, value.Value)
 			if l.isSecret(name, value.Value) {
-				l.inline = append(l.inline, File{name, path})
+				l.inline = append(l.inline, inlineSecret{File{name, path}, at})
 			}
 		case section && value.Kind == yaml.MappingNode:
 			duplicates = l.walk(path, name+".", value) || duplicates
@@ -429,7 +429,11 @@ func (l *loader) secretFiles(v reflect.Value) {
 			continue
 		}
 		if secret.String() != "" {
-			l.report(l.source[k.Name], k.Name, fmt.Sprintf("and %s (%s) are both given; keep one", name, l.source[name]))
+			text := fmt.Sprintf("and %s (%s) are both given; keep one", name, l.source[name])
+			if strings.HasPrefix(l.source[name], "CMQ_") {
+				text += ", for example with: unset " + l.source[name]
+			}
+			l.report(l.source[k.Name], k.Name, text)
 			continue
 		}
 		text, err := readSecretFile(path.String())

@@ -53,8 +53,8 @@ func (c *Config) DataProblems() Problems {
 	v := validator{c: c}
 	id, _ := c.identity() // the start reports an unreadable identity
 	if others := c.storedPeers(&id); len(others) > 0 {
-		v.report("cluster.secret_file", "is not set, but the data in %s names node %s. %s",
-			c.DataDir, api.JoinIDs(others), peers.AdviceWithoutCredentials(&id))
+		v.report("cluster.secret_file", "is not set, but the data in %s names %s. %s",
+			c.DataDir, nameNodes(others), peers.AdviceWithoutCredentials(&id))
 	}
 	return v.problems
 }
@@ -70,8 +70,20 @@ func (c *Config) CheckPeersAreReady() error {
 	if len(plain) == 0 {
 		return nil
 	}
-	return Problems{{Text: fmt.Sprintf("node %s has never used the cluster secret with this node, which refuses nodes "+
-		"without it. Set cluster.secret_file on every node. %s", api.JoinIDs(plain), peers.AdviceBeforeUpgrade)}}
+	cure := "Give the other nodes the same cluster.secret_file"
+	if c.Peer.TLS == "off" {
+		cure = `Replace "peer.tls: off" by "peer.tls: auto" on every node`
+	}
+	return Problems{{Text: fmt.Sprintf("this node refuses nodes without the cluster secret, and has never used it "+
+		"with %s. %s. %s", nameNodes(plain), cure, peers.AdviceBeforeUpgrade)}}
+}
+
+// nameNodes returns "node 2" or "nodes 2, 3".
+func nameNodes(ids []api.NodeID) string {
+	if len(ids) == 1 {
+		return "node " + api.JoinIDs(ids)
+	}
+	return "nodes " + api.JoinIDs(ids)
 }
 
 // storedPeers returns the other nodes that the data directory names. It runs no key command.

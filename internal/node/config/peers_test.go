@@ -44,7 +44,7 @@ func TestStartRefusesPeersWithoutAuthentication(t *testing.T) {
 		"peers and a secret":   {environ: []string{plain, two, withSecret, "CMQ_PEER_TLS=require"}},
 		"a new cluster":        {[]string{two}, "lists other nodes.* For a new cluster, run cmq cluster secret"},
 		"an old cluster":       {[]string{plain, two}, "lists other nodes.* with release 0.9.0"},
-		"peers in the data":    {[]string{plain}, "names node 2, 3.* with release 0.9.0"},
+		"peers in the data":    {[]string{plain}, "names nodes 2, 3.* with release 0.9.0"},
 		"a secret was removed": {[]string{private}, "names node 2.* set cluster.secret_file or peer.cert_file again"},
 		"auto":                 {[]string{withSecret, "CMQ_PEER_TLS=auto"}, `CMQ_PEER_TLS.* "peer.tls: require"$`},
 		"off":                  {[]string{withSecret, "CMQ_PEER_TLS=off"}, "first set it to auto"},
@@ -74,7 +74,31 @@ func TestCheckNamesPeersThatHaveNeverUsedTheSecret(t *testing.T) {
 		return c.CheckPeersAreReady()
 	}
 	err := check(func(id *datadir.Identity) { id.SpokeTLS = []api.NodeID{2} })
-	require.ErrorContains(t, err, "node 3 has never used the cluster secret")
+	require.ErrorContains(t, err, "has never used it with node 3. Give the other nodes")
+	off := Config{DataDir: memberDirectory(t, func(*datadir.Identity) {}, 1, 2, 3)}
+	off.Cluster.SecretFile = "secret"
+	off.Peer.TLS = "off"
+	require.ErrorContains(t, off.CheckPeersAreReady(), `with nodes 2, 3. Replace "peer.tls: off"`)
 	require.NoError(t, check(func(id *datadir.Identity) { id.SpokeTLS = []api.NodeID{2, 3} }))
 	require.NoError(t, check(func(id *datadir.Identity) { id.Private = true }))
+}
+
+func TestNodeWithDataIsToldToPutItsKeysBack(t *testing.T) {
+	load := func(variable string, private bool) error {
+		dir := memberDirectory(t, func(id *datadir.Identity) { id.Private = private }, 1)
+		_, err := Load(Sources{Environ: []string{"CMQ_DATA_DIR=" + dir, variable + "=" + t.TempDir() + "/none"}})
+		require.ErrorContains(t, err, "put the file back")
+		return err
+	}
+	require.NotContains(t, load("CMQ_CLUSTER_SECRET_FILE", true).Error(), "create it")
+	require.ErrorContains(t, load("CMQ_CLUSTER_SECRET_FILE", false), "Only if there has never been")
+	require.ErrorContains(t, load("CMQ_STORAGE_KEY_FILE", true), "Only if there has never been")
+}
+
+func TestCheckFailsIfItCannotReadTheData(t *testing.T) {
+	c := Config{DataDir: t.TempDir()}
+	require.NoError(t, c.CheckDataIsReadable(), "a new node")
+	identity := filepath.Join(c.DataDir, datadir.IdentityName)
+	require.NoError(t, os.WriteFile(identity, []byte("damaged"), 0o000)) // root can open it, but not parse it
+	require.ErrorContains(t, c.CheckDataIsReadable(), "not compared with the data")
 }

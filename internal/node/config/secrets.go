@@ -1,7 +1,10 @@
 package config
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -16,27 +19,33 @@ const generateFirstKey = "generate one with: cmq cluster secret /etc/cmq/access.
 // CheckFirstKey returns an error of type Problems if a new cluster must not begin with the configured access key. An
 // existing cluster ignores that key, so the error must not stop a node that has data or joins a cluster.
 func (c *Config) CheckFirstKey() error {
-	text := c.whyFirstKeyIsRefused()
+	setting, text := c.whyFirstKeyIsRefused()
 	if text == "" {
 		return nil
 	}
-	return Problems{{Source: c.secretAt, Key: "auth.secret_key", Text: text}}
+	return Problems{{Source: c.secretAt, Key: setting, Text: text}}
 }
 
-func (c *Config) whyFirstKeyIsRefused() string {
+// whyFirstKeyIsRefused returns the setting that gives the key, and its problem. Both are empty if it has none.
+func (c *Config) whyFirstKeyIsRefused() (setting, text string) {
 	weakness := secret.AccessKeyWeakness(c.Auth.SecretKey)
 	if weakness == "" || c.Auth.SecretKey == "" || c.Cluster.Join {
-		return ""
+		return "", ""
 	}
-	return fmt.Sprintf("%s, so a new cluster cannot begin with it; %s in its place", weakness, generateFirstKey)
+	text = weakness + ", so a new cluster cannot begin with it; "
+	if path := c.Auth.SecretKeyFile; path != "" {
+		return "auth.secret_key_file", fmt.Sprintf("has a key that %sremove that file, generate it again with: "+
+			"cmq cluster secret %s, and copy it to all nodes", text, path)
+	}
+	return "auth.secret_key", text + generateFirstKey + " in its place"
 }
 
 // firstKey refuses a weak key if the node is certain to create a cluster. An empty node with peers may have lost its
 // disk, so only its bootstrap can decide.
 func (v *validator) firstKey(id *datadir.Identity) {
-	text := v.c.whyFirstKeyIsRefused()
+	setting, text := v.c.whyFirstKeyIsRefused()
 	if text != "" && !id.Member() && len(v.c.Cluster.Nodes) <= 1 {
-		v.report("auth.secret_key", "%s", text)
+		v.report(setting, "%s", text)
 	}
 }
 
@@ -64,19 +73,42 @@ func (c *Config) secretFiles() []File {
 	return files
 }
 
+// inlineSecret is a secret that is written in the configuration file.
+type inlineSecret struct {
+	File
+	at string // the file and the line; the setting's value may come from another source
+}
+
 // privateFiles refuses secrets that other users can read. inline has those in the configuration file.
-func (v *validator) privateFiles(files, inline []File) {
+func (v *validator) privateFiles(files []File, inline []inlineSecret, dataDirs ...string) {
 	for _, file := range files {
-		if err := secret.CheckPrivate(file.Path); err != nil {
+		if err := secret.CheckPrivate(file.Path, dataDirs...); err != nil {
 			v.report(file.Setting, "%v", err)
 		}
 	}
 	if len(inline) == 0 {
 		return
 	}
-	if err := secret.CheckPrivate(inline[0].Path); err != nil {
-		v.report(inline[0].Setting, "is a secret, but %v", err)
+	if err := secret.CheckPrivate(inline[0].Path, dataDirs...); err != nil {
+		v.problems = append(v.problems, Problem{inline[0].at, inline[0].Setting, "is a secret, but " + err.Error()})
 	}
+}
+
+// unusableKeyFile reports the error from reading the cluster secret or the storage keys. A node with data is told to
+// put a missing file back. mayBeNew says that the node may never have had the file.
+func (v *validator) unusableKeyFile(file File, err error, mayBeNew bool) {
+	id, _ := v.c.identity() // the start reports an unreadable identity
+	_, statErr := os.Stat(file.Path)
+	if !id.Member() || !errors.Is(statErr, fs.ErrNotExist) {
+		v.report(file.Setting, "%v", err)
+		return
+	}
+	text := file.Path + " does not exist; put the file back, from your copy or from another node, " +
+		"because a new one cannot decrypt what the old one has encrypted"
+	if mayBeNew || !id.Private {
+		text += ". Only if there has never been such a file, create it with: cmq cluster secret " + file.Path
+	}
+	v.report(file.Setting, "%s", text)
 }
 
 // StartProblems returns the reasons why an agent must not start with a valid configuration.

@@ -86,6 +86,8 @@ func TestSecretsThatOthersCanReadStopTheStart(t *testing.T) {
 	for setting, text := range inline {
 		from := nodeWith(t, 0, "") // its variable overrides auth.secret_key, but the file still shows a secret
 		from.File = writeFile(t, text, 0o644)
+		_, err := config.LoadForStart(from)
+		require.ErrorContains(t, err, from.File+":1: "+setting)
 		requireCure(setting, from.File, from)
 	}
 }
@@ -100,4 +102,12 @@ func TestSecretsThatOthersCanReadStopAnAgent(t *testing.T) {
 			require.Len(t, a.StartProblems(), problems, line)
 		}
 	}
+}
+
+func TestWeakKeyInAFileIsReportedForThatFile(t *testing.T) {
+	path := writeFile(t, "short", 0o600)
+	_, err := config.LoadForStart(nodeWith(t, 0, "CMQ_SECRET_KEY_FILE="+path))
+	require.ErrorContains(t, err, "auth.secret_key_file has a key that has fewer than 16 characters")
+	require.ErrorContains(t, err, "cmq cluster secret "+path)
+	require.NotContains(t, err.Error(), "set auth.secret_key_file")
 }

@@ -25,13 +25,23 @@ func LoadForStart(src Sources) (Config, error) {
 // warnOfUndecided reports the rules that StartProblems could not decide.
 func (c *Config) warnOfUndecided(warn func(text string)) {
 	id, err := c.identity()
-	weakness := c.whyFirstKeyIsRefused()
-	switch {
-	case errors.Is(err, fs.ErrPermission):
-		warn(fmt.Sprintf("the configuration was not compared with the data (%v); run cmq as the node's user", err))
-	case err == nil && !id.Member() && weakness != "":
-		warn("auth.secret_key " + weakness + ". Ignore this if the node rejoins an existing cluster")
+	setting, weakness := c.whyFirstKeyIsRefused()
+	if err == nil && !id.Member() && weakness != "" {
+		warn(setting + " " + weakness + ". Ignore this if the node rejoins an existing cluster")
 	}
+}
+
+// CheckDataIsReadable returns an error if StartProblems and DataProblems had to skip the rules that depend on the data.
+func (c *Config) CheckDataIsReadable() error {
+	_, err := c.identity()
+	if err == nil {
+		return nil
+	}
+	text := fmt.Sprintf("cannot be read, so the configuration was not compared with the data: %v", err)
+	if errors.Is(err, fs.ErrPermission) {
+		text += "; run the check as root or as the node's user"
+	}
+	return Problems{{Key: "data_dir", Text: text}}
 }
 
 // identity reads the identity of the data directory, without its lock. It is zero if the directory has no data.
@@ -58,6 +68,6 @@ func (c *Config) StartProblems() Problems {
 	if err == nil {
 		v.firstKey(&id)
 	}
-	v.privateFiles(c.secretFiles(), c.inline)
+	v.privateFiles(c.secretFiles(), c.inline, c.DataDir)
 	return v.problems
 }

@@ -81,7 +81,7 @@ func (v *validator) node() {
 	}
 	if c.Cluster.SecretFile != "" {
 		if _, err := secret.Read(c.Cluster.SecretFile, c.DataDir); err != nil {
-			v.report("cluster.secret_file", "%v", err)
+			v.unusableKeyFile(File{"cluster.secret_file", c.Cluster.SecretFile}, err, c.Peer.CertFile != "")
 		}
 	}
 	files := []string{c.Peer.CertFile, c.Peer.KeyFile, c.Peer.CAFile}
@@ -345,7 +345,7 @@ func (v *validator) storage() {
 	switch {
 	case s.KeyFile != "":
 		if _, err := s.KeySource().Read(context.Background(), v.c.DataDir); err != nil {
-			v.report("storage.key_file", "%v", err)
+			v.unusableKeyFile(File{"storage.key_file", s.KeyFile}, err, true)
 		}
 	case s.KeyCommand == "" && s.Encryption == "on":
 		v.report("storage.encryption", "is on, but the node has no key; set storage.key_file or storage.key_command")

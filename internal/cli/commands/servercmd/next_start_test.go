@@ -16,7 +16,8 @@ import (
 
 func TestInstalledProgramJudgesUnknownSettings(t *testing.T) {
 	file, program := filepath.Join(t.TempDir(), "cmq.yaml"), filepath.Join(t.TempDir(), "cmq")
-	require.NoError(t, os.WriteFile(file, []byte("data_dir: here\nauth: {secret_id: a, secret_key: b}\nfuture: 1\n"), 0o600))
+	const text = "data_dir: here\nauth: {secret_id: a, secret_key: 4f0c6d1b9a7e42c8}\nfuture: 1\n"
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	install := func(script string) {
 		version := filepath.Join(t.TempDir(), "cmq")
 		require.NoError(t, os.WriteFile(version, []byte("#!/bin/sh\n"+script), 0o700))

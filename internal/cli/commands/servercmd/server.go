@@ -47,7 +47,7 @@ func Server(a *app.App, start NodeStarter) *cobra.Command {
 		}
 		c, err := load(from)
 		if *check && len(c.Validate()) == 0 { // otherwise the names of the files may be wrong
-			err = errors.Join(err, checkFiles(cmd.Context(), a, &c, *file))
+			err = errors.Join(err, c.CheckDataIsReadable(), checkFiles(cmd.Context(), a, &c, *file))
 		}
 		if err != nil {
 			return err

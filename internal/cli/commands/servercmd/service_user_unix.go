@@ -45,8 +45,6 @@ func checkServiceCanRead(ctx context.Context, a *app.App, c *config.Config, conf
 		case readable:
 		case !known, groupMayRead(ctx, u, file.Path):
 			a.PrintProgress("warning: " + text + ". Ignore this if the node runs as root or with additional groups")
-		case file.Setting == "": // tools check a private draft of the configuration before they install it
-			a.PrintProgress("warning: " + text)
 		default:
 			problems = append(problems, config.Problem{Key: file.Setting, Text: text})
 		}

@@ -53,4 +53,9 @@ func TestCheckConfigFindsAKeyThatTheServiceCannotRead(t *testing.T) {
 	require.NoError(t, os.Chown("key", service, -1))
 	require.NoError(t, os.Chmod("key", 0o600))
 	require.NoError(t, check())
+
+	if os.Geteuid() == 0 {
+		require.NoError(t, os.WriteFile("cmq.yaml", nil, 0o600))
+		require.ErrorContains(t, checkFiles(t.Context(), &app.App{}, c, "cmq.yaml"), "chown 54321 cmq.yaml")
+	}
 }
