@@ -415,6 +415,9 @@ func (b *Backend) SetSubscriptionAttributes(ctx context.Context, t Target, setti
 			return err
 		}
 	}
+	if err := b.checkResume(ctx, &t, &settings); err != nil {
+		return err
+	}
 	settings.Endpoint = t.storedEndpoint(settings.Endpoint)
 	if err := b.checkChangeDuringReplay(ctx, &t, &settings); err != nil {
 		return err

@@ -134,6 +134,9 @@ func TestEveryMessageIsRestoredWithoutTheSecret(t *testing.T) {
 
 	s.env = clientVariables(n, key[1], key[2])
 	require.Regexp(t, `(?i)paused`, s.succeeds("subscription", "list", "news"))
+	require.Contains(t, s.succeeds("subscription", "show", "news", "web"), "cmq subscription set news web --url")
+	require.Contains(t, s.exits(1, s.start("subscription", "resume", "news", "web")), "set its URL before")
+	require.Contains(t, s.succeeds("subscription", "show", "news", "sns"), "cmq subscription peek news sns")
 	s.succeeds("subscription", "set", "news", "web", "--url", endpoint.URL, "--push-secret", "a new secret for pushes")
 	require.Contains(t, s.succeeds("subscription", "peek", "news", "sns", "-o", "json"), "undelivered news")
 	s.succeeds("subscription", "resume", "news", "web")
@@ -143,6 +146,38 @@ func TestEveryMessageIsRestoredWithoutTheSecret(t *testing.T) {
 	case <-time.After(2 * time.Minute):
 		require.FailNow(t, "the subscription's message was not delivered")
 	}
+}
+
+func TestLinkedSiteIsRestoredWithoutTheSecret(t *testing.T) {
+	t.Parallel()
+	const setting = "cluster.secret_file: "
+	s := &backupScene{t: t, secret: installPackage(t, "configure"), place: filepath.Join(t.TempDir(), "backup")}
+	s.c = start(t, cluster.Options{Nodes: 1, Site: 1, Config: setting + s.secret})
+	other := start(t, cluster.Options{Nodes: 1, Site: 2, Config: setting + installPackage(t, "configure")})
+	n := s.c.Nodes[0]
+	code := regexp.MustCompile(`cmqsite1-[\w-]+`).FindString(s.succeeds("site", "link", "--admin", n.Admin))
+	s.succeeds("site", "link", code, "--admin", other.Nodes[0].Admin)
+	s.mustCreate()
+	s.c.KillAll()
+	other.KillAll()
+
+	dir := filepath.Join(t.TempDir(), "data")
+	out := s.succeeds("backup", "restore", s.place, dir)
+	lost := regexp.MustCompile(`cmq cluster reseal --lost (\w+)`).FindStringSubmatch(out)[1]
+	s.c.Edit(n, strings.NewReplacer(s.secret, installPackage(t, "configure"), n.Dir, dir).Replace)
+	s.c.Start(n)
+	unlink := []string{"site", "unlink", "--old-site-is-stopped", "--admin", n.Admin}
+	require.NoError(t, cluster.Eventually(time.Minute, func() error {
+		if code, out := runCommand(append(unlink, "--dry-run")...); code != 0 {
+			return fmt.Errorf("the dry run fails: %s", out)
+		}
+		return nil
+	}))
+	giveUp := []string{"cluster", "reseal", "--lost", lost, "--admin", n.Admin}
+	require.Contains(t, s.exits(1, s.start(giveUp...)), "cmq site unlink")
+	s.succeeds(append(unlink, "--yes")...)
+	s.succeeds(giveUp...)
+	s.c.WaitReady(n)
 }
 
 func clientVariables(n *cluster.Node, id, key string) []string {

@@ -11,10 +11,8 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/iam/encrypt"
+	"github.com/opencmq/cmq/internal/iam/secret"
 )
-
-// lostAddress replaces a URL that cannot be decrypted. No name in the domain invalid resolves.
-const lostAddress = "https://lost-secret.invalid/"
 
 // AbandonKey replaces the stored secrets that are encrypted with a lost line of the cluster secret by values that
 // nobody knows, so that the nodes serve clients again. It keeps every object and every message. It works until it is
@@ -87,7 +85,7 @@ func (v *Vault) abandon(ctx context.Context, table *meta.Table, key []byte, s *s
 		}
 	case s.Channel != "":
 		step = fmt.Sprintf("alarm channel %s has lost its address: run cmq alarm channel set", s.Channel)
-		value = lostAddress
+		value = secret.LostAddress
 		if ch := table.AlarmChannel(s.Channel); ch.Kind == api.ChannelMail {
 			step, value = "", ch.Target
 		}
@@ -97,7 +95,7 @@ func (v *Vault) abandon(ctx context.Context, table *meta.Table, key []byte, s *s
 		do := "set its push secret and headers again, and resume it"
 		value = "whsec_" + value // also valid for Standard Webhooks
 		if s.owner[0] == endpointOwner {
-			value = lostAddress
+			value = secret.LostAddress
 			do = "set its URL again, and resume it"
 			if sub.Format.OfSNS() { // its URL cannot be changed
 				do = "create another one with its URL, and read its messages with cmq subscription peek"

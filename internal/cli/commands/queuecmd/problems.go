@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/connection"
 	"github.com/opencmq/cmq/internal/cli/output"
+	"github.com/opencmq/cmq/internal/iam/secret"
 )
 
 // problemTexts explains each problem, and names the next command.
@@ -44,6 +45,11 @@ func explainProblems(ctx context.Context, t *client.Topic, s *client.Subscriptio
 		texts[api.ProblemBacklog] = "messages wait behind a replay, which waits for " + reason +
 			"; see: cmq subscription show {name}"
 	}
+	if s.Endpoint == secret.LostAddress {
+		if text := explainLostURL(ctx, t, s.Name); text != "" {
+			return []string{text}
+		}
+	}
 	lastError, dead := "", "QUEUE"
 	if (s.Failing && s.Protocol != string(api.ProtocolQueue)) || strings.Contains(s.Problems, "dead-letters") {
 		at, err := t.Subscription(ctx, s.Name) // for optional details
@@ -62,6 +68,19 @@ func explainProblems(ctx context.Context, t *client.Topic, s *client.Subscriptio
 		}
 		return problem
 	})
+}
+
+// explainLostURL returns what to do if cmq cluster reseal --lost has replaced the URL of a subscription, or "".
+func explainLostURL(ctx context.Context, t *client.Topic, name string) string {
+	at, err := t.Subscription(ctx, name)
+	if err != nil || at.Endpoint != secret.LostAddress { // the key may not be allowed to read it
+		return ""
+	}
+	cure := "first run: cmq subscription set %[1]s %[2]s --url URL, and then: cmq subscription resume %[1]s %[2]s"
+	if api.Format(at.NotifyContentFormat).OfSNS() { // its URL cannot be changed
+		cure = "create another subscription, and read this one's messages with: cmq subscription peek %s %s"
+	}
+	return "its URL was lost with the cluster secret; " + fmt.Sprintf(cure, t.Name(), name)
 }
 
 // replayBehindBacklog returns what the replay of a subscription with api.ProblemBacklog waits for, or "".
