@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/opencmq/cmq/client"
@@ -64,10 +65,10 @@ type Agent struct {
 	pusher    *push.Dispatcher
 
 	// Only Run uses the following fields.
-	version      string // of list
-	list         []client.AgentSubscription
-	agents       int  // number of agents that share the work, at least 1
-	disconnected bool // the last poll failed
+	version string // of list
+	list    []client.AgentSubscription
+	agents  int    // number of agents that share the work, at least 1
+	failure string // the causeOf the last poll's error; empty if that poll succeeded
 }
 
 // New returns an Agent. Run starts it.
@@ -103,8 +104,8 @@ func (a *Agent) Run(ctx context.Context, connected func(subscriptions int)) erro
 			connected(len(a.list))
 		case err != nil && !known && !client.Temporary(err):
 			return err
-		case err != nil && !a.disconnected:
-			a.disconnected = true
+		case err != nil && causeOf(err) != a.failure:
+			a.failure = causeOf(err)
 			a.log.Warn("the agent cannot get its subscriptions from the cluster; retrying", "error", err)
 		}
 		failures++
@@ -115,6 +116,20 @@ func (a *Agent) Run(ctx context.Context, connected func(subscriptions int)) erro
 		clock.Wait(ctx, clock.Real(), max(pause/2, client.RetryAfter(err))+rand.N(pause/2+1), nil) // jitter, so that agents that started together do not poll together
 	}
 	return nil
+}
+
+// causeOf tells errors apart without their texts, which contain request IDs, ports and times.
+func causeOf(err error) string {
+	if refusal, ok := errors.AsType[*client.Error](err); ok {
+		return fmt.Sprint(refusal.Code, refusal.Module, refusal.Reason)
+	}
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return errno.Error()
+	}
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	return fmt.Sprintf("%T", err)
 }
 
 // Close stops receiving, waits for the deliveries in flight, and tells the cluster that the agent is leaving. When ctx ends, the
@@ -138,10 +153,10 @@ func (a *Agent) poll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if a.disconnected {
+	if a.failure != "" {
 		a.log.Info("the cluster answers again")
 	}
-	a.disconnected = false
+	a.failure = ""
 	agents := a.agents
 	if answer.Agents > 0 {
 		agents = answer.Agents

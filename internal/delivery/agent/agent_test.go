@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -288,5 +289,25 @@ func TestDistantAgentUsesItsConcurrency(t *testing.T) {
 		before := receives.Load()
 		w.pass(21 * time.Second)
 		require.Equal(t, before+1, receives.Load(), "an idle agent has one long poll")
+	})
+}
+
+func TestEachNewCauseOfFailedPollsIsLoggedOnce(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		var polls atomic.Int64
+		a := w.start(1, func(string) error {
+			switch n := polls.Add(1); {
+			case n == 1:
+				return nil
+			case n < 5:
+				return &client.TransportError{Endpoint: fmt.Sprint("node", n), Err: syscall.ECONNREFUSED}
+			default:
+				return &client.Error{Code: 4100, Message: "the key is disabled", RequestID: fmt.Sprint(n)}
+			}
+		})
+		w.pass(2 * time.Minute)
+		require.NoError(t, a.close(t.Context()))
+		require.Equal(t, 2, strings.Count(a.log.String(), "cannot get its subscriptions"), a.log.String())
+		require.Contains(t, a.log.String(), "the key is disabled")
 	})
 }
