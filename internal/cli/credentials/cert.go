@@ -162,6 +162,10 @@ var clientName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 // loadAuthority reads the certificate authority from the directory. It rejects an expired authority.
 func (c *Generator) loadAuthority() (*peerauth.Authority, error) {
 	cert, err := bom.ReadFile(c.Path("ca.pem"))
+	if errors.Is(err, fs.ErrNotExist) && localfile.Exists(c.Path("ca-key.pem")) && !c.AuthorityIsHalfInstalled() {
+		return nil, fmt.Errorf("%w; bring ca-key.pem back to the directory with ca.pem and the other certificates, "+
+			"and give that directory as --dir", err)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w; create a certificate authority first, with: cmq cert ca", err)
 	}
@@ -169,6 +173,10 @@ func (c *Generator) loadAuthority() (*peerauth.Authority, error) {
 		return nil, err
 	}
 	key, err := bom.ReadFile(c.Path("ca-key.pem"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w; bring the CA's key back to that directory, repeat the command, and then move the "+
+			"key away again. A renewal in another directory would not keep the names of server.pem", err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ func WriteAtomically(path string, data []byte, mode os.FileMode) error {
 	defer os.Remove(f.Name()) // has no effect after a successful rename
 	_, err = f.Write(data)
 	if err == nil {
-		err = f.Chmod(mode)
+		err = setAccess(f, mode, path)
 	}
 	if err == nil {
 		err = f.Sync()

@@ -107,7 +107,7 @@ func (f *File) stage() error {
 		return err
 	}
 	_, err = out.Write(f.Data)
-	return errors.Join(err, out.Chmod(f.Mode), out.Sync(), out.Close())
+	return errors.Join(err, setAccess(out, f.Mode, f.Path), out.Sync(), out.Close())
 }
 
 // Commit renames staged files of one directory to their final names, and syncs the directory.
