@@ -66,9 +66,11 @@ func TestRecipesForClients(t *testing.T) {
 
 func TestRecipeForTheConsole(t *testing.T) {
 	t.Parallel()
-	s := startServer(t, trustProxy, false)
-	front := startNginx(t, s, "server {\nlisten 80;\n"+proxies.Recipe(t, "guides/console.md", "Settings")+"}")
-	checkConsole(t, s, "http://"+front["80"], "/queues/console/")
+	const block = "server {\nlisten 443 ssl;\nssl_certificate /etc/cmq/server.pem;\n" +
+		"ssl_certificate_key /etc/cmq/server-key.pem;\n"
+	s := startServer(t, trustProxy, true)
+	front := startNginx(t, s, block+proxies.Recipe(t, "guides/console.md", "Settings")+"}")
+	checkConsole(t, s, "https://"+front["443"], "/queues/console/")
 }
 
 // checkStoppedConsumer checks that a message does not go to the long poll of a consumer that has disconnected.
