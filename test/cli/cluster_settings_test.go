@@ -30,6 +30,8 @@ func TestNodeWithOtherSettingsIsShownAndRefused(t *testing.T) {
 		peers[i], err = loopback.Reserve()
 		require.NoError(t, err)
 	}
+	secret := filepath.Join(t.TempDir(), "cluster.secret")
+	mustRun(t, "", "cluster", "secret", secret)
 	serve := func(peer string, args ...string) servercmd.NodeAddrs {
 		started, ended := make(chan servercmd.NodeAddrs, 1), make(chan int, 1)
 		start := func(ctx context.Context, o servercmd.NodeOptions) (servercmd.Process, error) {
@@ -38,7 +40,7 @@ func TestNodeWithOtherSettingsIsShownAndRefused(t *testing.T) {
 		}
 		a := &app.App{Stdout: new(syncBuffer), Stderr: new(syncBuffer), Environ: withFirstKey()}
 		args = append([]string{"server", "--data-dir", t.TempDir(), "--storage-segment-bytes", "1MiB", "--http-addr", "127.0.0.1:0", "--tcp-addr", "off",
-			"--admin-addr", "127.0.0.1:0", "--peer-addr", peer}, args...)
+			"--admin-addr", "127.0.0.1:0", "--peer-addr", peer, "--cluster-secret-file", secret}, args...)
 		go func() { ended <- cli.Run(ctx, a, start, args) }()
 		select {
 		case addrs := <-started:

@@ -16,7 +16,7 @@ import (
 
 var (
 	releaseCommit = regexp.MustCompile(`(?m)^This release is commit ([0-9a-f]+)`)
-	codeSpan      = regexp.MustCompile("`[^`]+`")
+	codeSpan      = regexp.MustCompile("```[^`]*```|`[^`]+`")
 	word          = regexp.MustCompile(`[\w-]+`)
 
 	// connectives are the words that the lists put between names.
