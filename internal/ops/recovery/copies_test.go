@@ -127,16 +127,15 @@ func TestRestoreRefusesCopiesThatLackASet(t *testing.T) {
 func TestPlanNamesTheKeysThatOlderMetadataKeeps(t *testing.T) {
 	dirs := copiesOfThree(t)
 	for name, c := range map[string]struct {
-		request        Request
-		keys, expiries bool
+		request Request
+		keys    bool
 	}{
-		"copies":          {Request{Dirs: dirs, FromCopies: true}, true, true},
-		"one survivor":    {Request{Dirs: dirs[:1]}, true, false},
-		"nothing is lost": {Request{Dirs: dirs}, false, false},
+		"copies":          {Request{Dirs: dirs, FromCopies: true}, true},
+		"one survivor":    {Request{Dirs: dirs[:1]}, true},
+		"nothing is lost": {Request{Dirs: dirs}, false},
 	} {
 		p, err := Survey(vfs.OS(), c.request)
 		require.NoError(t, err)
 		require.Equal(t, c.keys, strings.Contains(p.Text(), "\n  key AKIDtest of "), name)
-		require.Equal(t, c.expiries, strings.Contains(p.Text(), "expire as soon as the nodes start"), name)
 	}
 }

@@ -22,10 +22,6 @@ func (p *Plan) Text() string {
 	}
 	p.writeAffected(&b)
 	p.writeRelocated(&b)
-	if p.fromCopies || p.FromOld() {
-		b.WriteString("\nRetention has kept running since the copies were made. Messages that are now older than their queue's or\n" +
-			"topic's retention period expire as soon as the nodes start.\n")
-	}
 	if len(p.Credentials) > 0 {
 		b.WriteString("\nThese access keys and trust rules are valid after the recovery. " +
 			"If you have revoked or blocked any of them, do so again:\n")

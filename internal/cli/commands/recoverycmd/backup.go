@@ -224,8 +224,6 @@ func backupRestore(a *app.App) *cobra.Command {
 			a.PrintProgress("the access keys need the old cluster secret. If it is lost, start the node with " +
 				"a new one, and run: cmq cluster reseal --lost " + key)
 		}
-		a.PrintProgress("messages that are now older than their retention period expire as soon as the node starts; " +
-			"cmq backup messages still prints them")
 		a.PrintProgress("these keys and rules work again; repeat the revocations and blocks that followed the backup:")
 		for _, credential := range done.Credentials {
 			a.PrintProgress(credential.String())
