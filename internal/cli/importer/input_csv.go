@@ -39,9 +39,6 @@ func (t *csvSource) readHeader() error {
 			return t.mapColumns(head, head[at])
 		}
 	}
-	if strings.Contains(textfile.TrimLineEnd(first), "\r") {
-		return errors.New(`lines end with carriage returns, as on old Macs; convert them first with: tr '\r' '\n'`)
-	}
 	if body == "" {
 		body = "msgBody or body"
 	}
@@ -72,11 +69,26 @@ func (t *csvSource) headerLine() (string, error) {
 			return "", errors.New("the CSV input is empty")
 		case err != nil:
 			return "", err
+		case hasUnquotedCarriageReturn(strings.TrimSpace(line)) && textfile.CheckNoNULs(line, "") == nil:
+			return "", errCarriageReturns
 		case strings.Trim(line, " ,;\t\r\n\"") == "" || textfile.IsPreambleLine(line):
 			continue
 		}
 		return line, cmp.Or(textfile.CheckNoNULs(line, t.utf16Encoding), textfile.CheckEncoding(line, t.in.encoding))
 	}
+}
+
+var errCarriageReturns = errors.New(
+	`lines end with carriage returns, as on old Macs; convert them first with: tr '\r' '\n'`)
+
+// hasUnquotedCarriageReturn reports whether a line has a carriage return outside of quoted cells.
+func hasUnquotedCarriageReturn(line string) bool {
+	for i, part := range strings.Split(line, `"`) {
+		if i%2 == 0 && strings.Contains(part, "\r") {
+			return true
+		}
+	}
+	return false
 }
 
 func isBodyColumn(name, body string) bool {
