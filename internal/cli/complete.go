@@ -21,7 +21,6 @@ import (
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/settings"
-	"github.com/opencmq/cmq/internal/cli/textfile"
 	"github.com/opencmq/cmq/internal/node/config"
 	"github.com/opencmq/cmq/internal/sim"
 )
@@ -189,7 +188,9 @@ func metricNames([]string, string) (names []string) {
 func (a completions) flagValues(cmd *cobra.Command) map[string]completer {
 	values := map[string]completer{
 		"output": fixedCompleter("table", "json"), "context": a.contextNames,
-		"encoding": fixedCompleter(append([]string{"utf-16le", "gb18030"}, textfile.CommonEncodings...)...), "faults": fixedCompleter(sim.FaultNames()...),
+		"encoding": fixedCompleter("utf-16le", "gb18030", "windows-1252", "gbk", "big5", "shift_jis", "euc-kr",
+			"windows-1251"),
+		"faults":      fixedCompleter(sim.FaultNames()...),
 		"site-policy": fixedCompleter("async", "sync"), "site-down": fixedCompleter("wait", "go-on", "degrade"),
 		"mode": fixedCompleter("send", "receive", "both"), "state": fixedCompleter("ready", "in-flight", "delayed", "dead-lettered", "deleted", "prepared", "all"),
 		"sort": fixedCompleter(queuecmd.SortTerms()...), "metric": metricNames, "scope": fixedNameCompleter(api.Scopes...),

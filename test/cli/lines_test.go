@@ -122,19 +122,13 @@ func TestLineFileFormats(t *testing.T) {
 		want []string
 		errs string
 	}{
-		"plain":          {file: text, want: want},
-		"mark":           {file: "\ufeff" + text, want: want},
-		"UTF-16, little": {file: u16(unicode.LittleEndian), want: want},
-		"UTF-16, big":    {file: u16(unicode.BigEndian), want: want},
-		"GBK":            {file: gbk, args: []string{"--encoding", "gbk"}, want: want},
-		"GBK, not said":  {file: gbk, want: []string{"\xb6\xa9\xb5\xa5 1", "\xb6\xa9\xb5\xa5 2"}, errs: "line 1 is not UTF-8 and is sent byte for byte"},
-		"GBK, seen":      {file: gbk, want: []string{"\xb6\xa9\xb5\xa5 1", "\xb6\xa9\xb5\xa5 2"}, errs: "--encoding gbk           reads: 订单 1"},
-		"Windows": {file: "ein langer Anfang, dann Stra\xdfe\n", want: []string{"ein langer Anfang, dann Stra\xdfe"},
-			errs: "--encoding windows-1252  reads: g, dann Straße"},
-		"another encoding": {file: "caf\xe9\n", args: []string{"--encoding", "gbk"}, want: []string{"caf\ufffd"}, errs: "line 1 has bytes that are not valid gbk"},
-		"UTF-16 from Java": {file: "\x00o\x00n\x00e\x00\n", want: []string{"\x00o\x00n\x00e\x00"}, errs: "--encoding utf-16be"},
-		"UTF-16, no mark":  {file: "o\x00\n\x00", want: []string{"o\x00", "\x00"}, errs: "--encoding utf-16le"},
-		"old Mac":          {file: "a\rb\r", want: []string{"a\rb"}, errs: "line 1 contains carriage returns"},
+		"plain":            {file: text, want: want},
+		"mark":             {file: "\ufeff" + text, want: want},
+		"UTF-16, little":   {file: u16(unicode.LittleEndian), want: want},
+		"UTF-16, big":      {file: u16(unicode.BigEndian), want: want},
+		"GBK":              {file: gbk, args: []string{"--encoding", "gbk"}, want: want},
+		"U+FFFD":           {file: "a\ufffd\n", want: []string{"a\ufffd"}},
+		"old Mac":          {file: "a\rb\r", want: []string{"a\rb"}, errs: "line 1: contains carriage returns"},
 		"nothing":          {errs: "nothing was sent"},
 		"blanks are bytes": {file: " a \t\n", want: []string{" a \t"}},
 	} {
@@ -146,6 +140,19 @@ func TestLineFileFormats(t *testing.T) {
 		require.Contains(t, errs, row.errs, name)
 		require.Equal(t, row.errs == "", errs == "", name)
 	}
+}
+
+func TestLinesFromAPipeStopAtALineThatIsNotText(t *testing.T) {
+	f, url := newFakeService(t)
+	call(t, url, "", "queue", "create", "q")
+	const input = "one\ncaf\xe9\nthree\n"
+	code, _, errs := call(t, url, input, "send", "q", "--lines", "--encoding", "gbk")
+	require.Equal(t, exit.Failure, code)
+	require.Contains(t, errs, "line 2: is not text in the expected encoding; give the right one with --encoding")
+	require.Contains(t, errs, "or skip it with: --from-line 3")
+	code, _, errs = call(t, url, input, "send", "q", "--lines", "--encoding", "gbk", "--from-line", "3")
+	require.Equal(t, exit.OK, code, errs)
+	require.Equal(t, []string{"one", "three"}, f.sent())
 }
 
 func TestLocksOfAWorkerInTheShell(t *testing.T) {

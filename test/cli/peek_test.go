@@ -17,7 +17,7 @@ func TestQueuePeek(t *testing.T) {
 	call(t, url, "", "queue", "create", "q")
 	code, out, errs := call(t, url, "", "queue", "peek", "q")
 	require.Equal(t, []any{exit.OK, "", ""}, []any{code, out, errs}, "nothing there is no failure")
-	call(t, url, strings.Repeat("x\n", 19)+"\xff\n", "send", "q", "--lines")
+	call(t, url, strings.Repeat("x\x00", 19)+"\xff\x00", "send", "q", "--null")
 
 	_, out, errs = call(t, url, "", "queue", "peek", "q", "--limit", "18", "--body")
 	require.Equal(t, strings.Repeat("x\n", 18), out)

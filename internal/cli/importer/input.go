@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 	"golang.org/x/text/encoding/htmlindex"
@@ -58,7 +57,7 @@ func (in *Input) AddFlags(f *pflag.FlagSet) {
 		"originals stores these copies")
 	f.StringVar(&in.encoding, "encoding", "",
 		"encoding of the input, such as gbk, big5, shift_jis, windows-1252 or utf-16le; messages are sent as UTF-8.\nDefault: UTF-8, or the encoding of "+
-			"the byte-order mark; invalid UTF-8 is sent unchanged with --lines, and rejected with --jsonl and --csv")
+			"the byte-order mark; input that is not text in that encoding is rejected")
 	f.IntVar(&in.fromLine, "from-line", 1, "start at this line of the input, and skip the lines before it")
 }
 
@@ -265,10 +264,7 @@ func (in *Input) source(r io.Reader, defaults inputMessage, warn func(string)) (
 		records := lineReader{r: bufio.NewReader(r), max: maxBody, errTooLong: errLongLine, null: true}
 		return &fromLineSource{&lineSource{lineReader: records, defaults: defaults}, in.fromLine, defaults.tags, warn}, nil
 	}
-	text, err := textfile.DecodeToUTF8(r, in.encoding)
-	if err != nil {
-		return nil, exit.UsageError{Text: err.Error()}
-	}
+	text := textfile.DecodeToUTF8(r, in.encoding)
 	lines := lineReader{r: bufio.NewReader(text), max: maxEncodedMessageBytes, errTooLong: fmt.Errorf("has more than %d bytes", maxEncodedMessageBytes)}
 	var all messageSource
 	switch {
@@ -284,17 +280,10 @@ func (in *Input) source(r io.Reader, defaults inputMessage, warn func(string)) (
 		}
 		all = t
 	case in.jsonl:
-		all = &jsonLinesSource{lineReader: lines, defaults: defaults, topic: in.topic, encoding: in.encoding}
+		all = &jsonLinesSource{lineReader: lines, defaults: defaults, topic: in.topic}
 	default:
 		lines.max, lines.errTooLong = maxBody, errLongLine
-		all = &lineSource{lineReader: lines, defaults: defaults, inspect: func(line int, body, order string) {
-			if line < in.fromLine {
-				return
-			}
-			if warning := in.lineWarning(body, order); warning != "" {
-				warn(fmt.Sprintf("line %d %s", line, warning))
-			}
-		}}
+		all = &lineSource{lineReader: lines, defaults: defaults}
 	}
 	all = &copySource{all, in.newDedupIDs, in.destination, warn, make(map[api.DedupHash]string)}
 	if in.topic {
@@ -370,23 +359,3 @@ func (f *fromLineSource) warnAbout(r *inputMessage) {
 
 // errLongLine is the error for a message that is too large for every queue.
 var errLongLine = fmt.Errorf("has more than %d bytes, which is the maximum for --max-size", maxBody)
-
-// lineWarning returns a warning if a line looks wrongly encoded, or "". The line is still sent, because only the sender knows what a
-// valid message is.
-func (in *Input) lineWarning(body, order string) string {
-	switch {
-	case in.encoding != "" && strings.ContainsRune(body, utf8.RuneError):
-		return fmt.Sprintf("has bytes that are not valid %s, and is sent with U+FFFD in their place; is that the right --encoding?", in.encoding)
-	case strings.Contains(body, "\x00"):
-		return "has zero bytes and is sent with them; if the input is UTF-16 without a byte-order mark, add: --encoding " + order
-	case !utf8.ValidString(body):
-		text := "is not UTF-8 and is sent byte for byte"
-		if as := textfile.EncodingPreviews(body); as != "" {
-			text += "; if it is text, give its encoding:" + as
-		}
-		return text
-	case strings.Contains(body, "\r"):
-		return `contains carriage returns; if they are line ends, as on old Macs, convert them first with: tr '\r' '\n'`
-	}
-	return ""
-}

@@ -2,13 +2,13 @@ package importer
 
 import (
 	"bufio"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/textfile"
@@ -69,12 +69,14 @@ func (t *csvSource) headerLine() (string, error) {
 			return "", errors.New("the CSV input is empty")
 		case err != nil:
 			return "", err
-		case hasUnquotedCarriageReturn(strings.TrimSpace(line)) && textfile.CheckNoNULs(line, "") == nil:
+		case textfile.Check(line) != nil:
+			return "", textfile.ErrNotText
+		case hasUnquotedCarriageReturn(strings.TrimSpace(line)):
 			return "", errCarriageReturns
 		case strings.Trim(line, " ,;\t\r\n\"") == "" || textfile.IsPreambleLine(line):
 			continue
 		}
-		return line, cmp.Or(textfile.CheckNoNULs(line, t.utf16Encoding), textfile.CheckEncoding(line, t.in.encoding))
+		return line, nil
 	}
 }
 
@@ -161,8 +163,8 @@ func (t *csvSource) next() (inputMessage, error) {
 func (t *csvSource) fill(r *inputMessage, row []csvCell) error {
 	var values []fieldValue
 	for i, c := range row {
-		if err := textfile.CheckEncoding(c.text, t.in.encoding); err != nil {
-			return err
+		if !utf8.ValidString(c.text) { // a body may have NUL bytes, because the header has shown that this is text
+			return textfile.ErrNotText
 		}
 		text := strings.TrimSpace(c.text)
 		switch {

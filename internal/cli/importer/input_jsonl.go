@@ -2,7 +2,6 @@ package importer
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,7 +21,6 @@ type jsonLinesSource struct {
 	lineReader
 	defaults inputMessage
 	topic    bool
-	encoding string
 }
 
 func (o *jsonLinesSource) next() (inputMessage, error) {
@@ -41,7 +39,7 @@ func (o *jsonLinesSource) next() (inputMessage, error) {
 }
 
 func (o *jsonLinesSource) parse(r *inputMessage, text []byte) error {
-	if err := cmp.Or(textfile.CheckNoNULs(string(text), o.utf16Encoding), textfile.CheckEncoding(string(text), o.encoding)); err != nil {
+	if err := textfile.Check(string(text)); err != nil {
 		return err
 	}
 	if !json.Valid(text) || text[0] != '{' {

@@ -39,8 +39,6 @@ type lineReader struct {
 	number     int   // the number of the last line read, from 1
 	null       bool  // a NUL byte ends a line, and every other byte belongs to it
 	skipRest   bool  // the rest of an oversized line must still be skipped
-
-	utf16Encoding string // the byte order to suggest if the input turns out to be UTF-16; guessed from the first line
 }
 
 // next returns the next line without its terminator.
@@ -79,9 +77,6 @@ func (l *lineReader) line() (string, error) {
 			return "", asBadMessage(l.errTooLong)
 		}
 		if whole {
-			if l.number == 1 {
-				l.utf16Encoding = textfile.UTF16Order(line)
-			}
 			return string(line), nil
 		}
 	}
@@ -90,9 +85,11 @@ func (l *lineReader) line() (string, error) {
 // lineSource returns each non-blank line verbatim as a message.
 type lineSource struct {
 	lineReader
-	defaults inputMessage                       // the settings of all messages
-	inspect  func(line int, body, order string) // called for each message, except with --null
+	defaults inputMessage // the settings of all messages
 }
+
+const carriageReturnWarning = "contains carriage returns; if they are line ends, as on old Macs, " +
+	`convert them first with: tr '\r' '\n'`
 
 func (t *lineSource) next() (inputMessage, error) {
 	r := t.defaults
@@ -105,9 +102,12 @@ func (t *lineSource) next() (inputMessage, error) {
 		if t.null && body != "" {
 			return r, nil
 		}
-		if strings.TrimSpace(body) != "" {
-			t.inspect(r.line, body, t.utf16Encoding)
-			return r, nil
+		if strings.TrimSpace(body) == "" {
+			continue
 		}
+		if strings.Contains(body, "\r") {
+			r.warning = carriageReturnWarning
+		}
+		return r, asBadMessage(textfile.Check(body))
 	}
 }

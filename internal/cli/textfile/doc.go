@@ -1,3 +1,3 @@
-// Package textfile decodes text that users export from spreadsheets and databases. It converts the text to UTF-8, and explains what is wrong with
-// text in an unexpected encoding.
+// Package textfile reads text that users export from spreadsheets and databases. It converts the text to UTF-8, and
+// refuses input that is not text.
 package textfile

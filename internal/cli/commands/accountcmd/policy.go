@@ -106,13 +106,12 @@ func readAll(a *app.App, file string) (string, error) {
 		defer f.Close()
 		in = f
 	}
-	in, err := textfile.DecodeToUTF8(in, "")
+	text, err := io.ReadAll(io.LimitReader(textfile.DecodeToUTF8(in, ""), limit))
 	if err != nil {
 		return "", exit.UsageError{Text: err.Error()}
 	}
-	text, err := io.ReadAll(io.LimitReader(in, limit))
-	if err != nil {
-		return "", exit.UsageError{Text: err.Error()}
+	if textfile.Check(string(text)) != nil {
+		return "", exit.Usagef("the policy is not valid text; save it as UTF-8")
 	}
 	return string(text), nil
 }

@@ -29,17 +29,17 @@ const maxTitleLines = 10
 
 // readIDs reads message ids, either one per line or from a table with a header line, as databases and spreadsheets export them.
 func readIDs(from io.Reader, column string) ([]matchRow, error) {
-	text, err := textfile.DecodeToUTF8(from, "")
-	if err != nil {
-		return nil, err
-	}
-	data, err := io.ReadAll(text)
+	data, err := io.ReadAll(textfile.DecodeToUTF8(from, ""))
 	if err != nil {
 		return nil, err
 	}
 	// NUL bytes come from UTF-16 without a byte-order mark
 	all := strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n", "\x00", "", "\x1a", "").Replace(string(data))
 	t, above, err := findTable(all, column)
+	if err != nil && textfile.Check(string(data)) != nil {
+		const advice = "the file is not UTF-8 text; save a workbook as CSV, and unpack a compressed file"
+		return nil, fmt.Errorf("%w\n%s", err, advice)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -23,6 +23,7 @@ func TestIDFileFormats(t *testing.T) {
 		"no,msg_id\n1,\n":   "line 2: the row has no message id",
 		"msg_id\n17\n":      `line 2: "17" is not a message id`,
 		"order,ref\n1," + a: "--id-column NAME",
+		"PK\x03\x04\x00":    "save a workbook as CSV",
 		"":                  "the file has no message ids",
 	} {
 		rows, err := readIDs(strings.NewReader(text), "")
