@@ -99,7 +99,7 @@ func TestUsageErrors(t *testing.T) {
 		"send --delay -1s q x":                   `a duration cannot be negative`,
 		"queue set q --polling-wait=-1m":         `a duration cannot be negative`,
 		"queue create q --max-size 64X":          `sizes are written as 65536, 64K or 1M`,
-		"queue create q --max-size -1":           `sizes are written as`,
+		"queue create q --max-size -1":           `a size must be from 0 to`,
 		"queue create q --max-messages 5m":       `invalid argument "5m" for "--max-messages" flag: "5m" is not a whole number`,
 		"receive q --limit 99999999999999999999": `is too large or too small`,
 		"bench --rate x":                         `invalid argument "x" for "--rate" flag: must be a number`,

@@ -52,7 +52,7 @@ func TestSwitchCommandsConfirmForcedFailover(t *testing.T) {
 		"never copied": {force + " --dry-run", "", []string{plan(`"switch":{"forced":true,"heard":1},"blank":1,"blankNames":"pay"`)}, 0,
 			"is not known.\nNEVER COPIED to this site, so they start empty, without any of their messages: pay."},
 		"active already":        {"switch --to south", "", []string{plan(`"already":true`)}, 0, "south is active for all queues and topics already"},
-		"no time":               {"return --timeout -1s", "", nil, exit.Usage, "not negative"},
+		"no time":               {"return --timeout -1s", "", nil, exit.Usage, "cannot be negative"},
 		"witness removal --yes": {"witness --remove --old-site-is-stopped --yes", "", []string{`{}`}, 0, "keep the other site stopped"},
 		"a link waits": {"link c", "", []string{linked, status(`{"seeding":true},{}`), status(`{"alone":true},{}`), status(`{},{}`)}, 0,
 			"1 of 2 queues and topics are copied"},

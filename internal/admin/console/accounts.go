@@ -108,7 +108,11 @@ func (v *pageRequest) setQuotas(a *accessHead) error {
 	}
 	f := v.quotaForm(a)
 	get := func(name string) int64 {
-		n, ok := parseNumber(f.value(name))
+		parse := parseNumber
+		if name == "bytes" {
+			parse = parseSize
+		}
+		n, ok := parse(f.value(name))
 		f.check(name, ok && n >= 0)
 		return n
 	}

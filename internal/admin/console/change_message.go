@@ -85,7 +85,7 @@ func (v *pageRequest) reschedule(q *queueHead) error {
 		return v.localizedError("error.noMessage")
 	}
 	delay, valid := parseDuration(v.formValue("delay"))
-	if !valid || delay%time.Second != 0 || !v.config.Limits.DelaySeconds.Contains(int64(delay/time.Second)) {
+	if !valid || !v.config.Limits.DelaySeconds.Contains(int64(delay/time.Second)) {
 		return v.localizedError("bad.newDelay")
 	}
 	if _, err := v.callAndWait(frontend.SetMessageDelay, q.Name, &api.ChangeDelay{ID: id, Delay: delay}); err != nil {

@@ -152,11 +152,11 @@ func (f *form) text(name string) *string {
 	return nil
 }
 
-func (f *form) number(name string, r api.Range) *int64 {
+func (f *form) number(name string, r api.Range, parse func(string) (int64, bool)) *int64 {
 	if f.text(name) == nil {
 		return nil
 	}
-	n, ok := parseNumber(f.value(name))
+	n, ok := parse(f.value(name))
 	f.check(name, ok && r.Contains(n))
 	if f.err == nil {
 		f.field(name).Value = strconv.FormatInt(n, 10)

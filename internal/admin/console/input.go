@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/quantity"
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
@@ -38,34 +39,32 @@ func (w *catalog) localDuration(text string) string {
 	return text
 }
 
-// standardDuration reverses localDuration, for any language.
+// standardDuration reverses localDuration, for any language, and also in a duration with several units.
 func standardDuration(text string) string {
+	standard := text
 	for _, w := range languages() {
 		for _, unit := range []string{"s", "m", "h", "d"} {
-			number, found := strings.CutSuffix(text, strings.TrimSpace(w.text("inputUnit."+unit)))
-			if short := strings.TrimSpace(number) + unit; found && shortDuration.MatchString(short) {
-				return short
-			}
+			standard = strings.ReplaceAll(standard, strings.TrimSpace(w.text("inputUnit."+unit)), unit)
 		}
 	}
-	return text
+	if _, err := quantity.ParseDuration(standard); err != nil {
+		return text
+	}
+	return strings.Join(strings.Fields(standard), "")
 }
 
 // durationParameters are the parameters outside settings forms that take a duration. readForm converts them with standardDuration,
 // so that the commands that pages show are valid in any language.
 var durationParameters = []string{"since", "until", "back", "delay", "for", "expires"}
 
-// parseDuration parses a duration such as 90s, 15m, 2h or 7d. A number without a unit means seconds.
+// parseDuration parses a duration of whole seconds that is not negative. A number without a unit means seconds.
 func parseDuration(text string) (time.Duration, bool) {
 	text = strings.TrimSpace(text)
-	unit := time.Second
-	if n := len(text); n > 0 {
-		if u := map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': 24 * time.Hour}[text[n-1]]; u != 0 {
-			text, unit = strings.TrimSpace(text[:n-1]), u
-		}
+	if strings.Trim(text, "0123456789") == "" {
+		text += "s"
 	}
-	number, err := strconv.ParseUint(text, 10, 32)
-	return time.Duration(number) * unit, err == nil && number <= uint64(math.MaxInt64/unit)
+	d, err := quantity.ParseDuration(text)
+	return d, err == nil && d >= 0 && d%time.Second == 0
 }
 
 // splitCommas splits a comma-separated list, trims the items and drops empty items.
@@ -91,6 +90,15 @@ func (v *pageRequest) parseTime(text string) (time.Time, bool) {
 // parseNumber parses an integer, which may have spaces between its digits.
 func parseNumber(text string) (int64, bool) {
 	n, err := strconv.ParseInt(strings.Join(strings.Fields(text), ""), 10, 64)
+	return n, err == nil
+}
+
+// parseSize parses a number of bytes: what parseNumber accepts, or a number with a unit.
+func parseSize(text string) (int64, bool) {
+	if n, ok := parseNumber(text); ok {
+		return n, true
+	}
+	n, err := quantity.ParseSize(text)
 	return n, err == nil
 }
 

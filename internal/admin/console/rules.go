@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/quantity"
 )
 
 // requestedRule returns the rule named in the URL, or a new unnamed rule, and the names of all existing rules.
@@ -38,18 +38,19 @@ func thresholdText(m api.Metric, value float64) string {
 	return strconv.FormatFloat(value, 'f', -1, 64) + "s"
 }
 
-// unitSuffixes maps, for each unit, the accepted suffixes to their factors.
-var unitSuffixes = map[api.Unit]map[string]float64{
-	api.UnitSeconds: {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400},
-	api.UnitBytes:   {"B": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40},
-}
-
+// parseThreshold parses a value of the metric. A number without a unit is in the metric's unit.
 func parseThreshold(m api.Metric, text string) (float64, bool) {
-	digits := strings.TrimRightFunc(text, unicode.IsLetter)
-	value, err := strconv.ParseFloat(strings.TrimSpace(digits), 64)
-	times, known := unitSuffixes[m.Info().Unit][text[len(digits):]]
-	value *= cmp.Or(times, 1)
-	return value, err == nil && (known || digits == text) && value >= 0 && !math.IsInf(value, 0)
+	value, err := strconv.ParseFloat(text, 64)
+	switch unit := m.Info().Unit; {
+	case err == nil:
+	case unit == api.UnitSeconds:
+		d, err := quantity.ParseDuration(text)
+		return d.Seconds(), err == nil && d >= 0
+	case unit == api.UnitBytes:
+		n, err := quantity.ParseSize(text)
+		return float64(n), err == nil && n >= 0
+	}
+	return value, err == nil && value >= 0 && !math.IsInf(value, 0)
 }
 
 func (v *pageRequest) ruleForm(r *api.AlarmRule) *form {

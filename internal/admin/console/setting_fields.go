@@ -74,8 +74,10 @@ func (f *form) read(table api.SettingTable) {
 			row.GiveNumber(map[string]int64{"true": 1}[item.Value])
 		case row.Type == api.SecondsSetting:
 			row.GiveNumber(*f.seconds(row.Name, row.Range))
+		case row.Type == api.BytesSetting:
+			row.GiveNumber(*f.number(row.Name, row.Range, parseSize))
 		case row.IsNumber():
-			row.GiveNumber(*f.number(row.Name, row.Range))
+			row.GiveNumber(*f.number(row.Name, row.Range, parseNumber))
 		case row.Type == api.MapSetting:
 			wellFormed := !slices.ContainsFunc(nonBlankLines(item.Value), func(line string) bool { return !strings.Contains(line, "=") })
 			f.check(row.Name, wellFormed && row.Parse(string(api.Payload(changedEntries(item.Now, item.Value)))) == nil)

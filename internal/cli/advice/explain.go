@@ -18,6 +18,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/quantity"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/delivery/push/guard"
@@ -226,7 +227,7 @@ func (c *Command) deadLetterAdvice() string {
 	)
 	limits := api.DefaultLimits()
 	ttlText, _ := c.GivenFlag("max-ttl")
-	if ttl, err := time.ParseDuration(ttlText); err == nil {
+	if ttl, err := quantity.ParseDuration(ttlText); err == nil {
 		if r := limits.MaxTimeToLive; !r.Contains(int64(ttl / time.Second)) {
 			return fmt.Sprintf("--max-ttl must be between %s and %s",
 				output.Duration(time.Duration(r.Min)*time.Second), output.Duration(time.Duration(r.Max)*time.Second))

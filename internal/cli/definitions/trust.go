@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/quantity"
 	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/cli/yamlfile"
 	"github.com/opencmq/cmq/internal/iam/roles"
@@ -82,7 +83,7 @@ func (d *trustDefinition) set(key string, value *yaml.Node) error {
 	case texts[key] != nil:
 		*texts[key] = value.Value
 	case key == "max-duration":
-		limit, _ := time.ParseDuration(value.Value) // 0 after an error
+		limit, _ := quantity.ParseDuration(value.Value) // 0 after an error
 		c.MaxDurationSeconds = int64(limit.Seconds())
 		if c.MaxDurationSeconds <= 0 { // the server checks the range
 			return errors.New("must be from 15m to 12h")

@@ -3,49 +3,18 @@ package flagvalue
 import (
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/opencmq/cmq/internal/base/quantity"
 )
-
-// ParseDuration accepts Go's syntax, such as 90s, 1h30m or 500ms, with an optional leading number of days, as in 7d or 1d12h. A day
-// always has 24 hours, regardless of daylight saving time.
-func ParseDuration(s string) (time.Duration, error) {
-	days, rest, has := strings.Cut(s, "d")
-	if !has {
-		days, rest = "", s
-	}
-	total := time.Duration(0)
-	if has {
-		hours, err := time.ParseDuration(days + "h")
-		total = hours * 24
-		if err != nil || total/24 != hours || strings.Trim(days, "0123456789.") != "" {
-			return 0, errDuration(s)
-		}
-	}
-	if rest == "" && has {
-		return total, nil
-	}
-	d, err := time.ParseDuration(rest)
-	if err != nil || has && (d < 0 || total < 0 || total+d < total) {
-		return 0, errDuration(s)
-	}
-	return total + d, nil
-}
-
-func errDuration(s string) error {
-	if s != "" && strings.Trim(s, "0123456789") == "" {
-		return fmt.Errorf("a duration needs a unit: %ss, %sm, %sh or %sd", s, s, s, s)
-	}
-	return fmt.Errorf("durations are written as 90s, 15m, 1h30m or 7d")
-}
 
 // Duration is a flag value for a duration that is sent to the service.
 type Duration time.Duration
 
 func (d *Duration) Set(s string) error {
-	v, err := ParseDuration(s)
+	v, err := quantity.ParseDuration(s)
 	if err == nil && v < 0 { // the service would ignore a negative value, or reject it in terms of API parameters
 		err = fmt.Errorf("a duration cannot be negative")
 	}

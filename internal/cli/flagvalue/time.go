@@ -4,12 +4,13 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/opencmq/cmq/internal/base/quantity"
 	"github.com/opencmq/cmq/internal/cli/exit"
 )
 
 // ParseTime parses the value of a time flag: a duration before now, Unix seconds, or an RFC 3339 time.
 func ParseTime(flag, s string, now time.Time) (time.Time, error) {
-	if d, err := ParseDuration(s); err == nil && s != "0" && d >= 0 {
+	if d, err := quantity.ParseDuration(s); err == nil && s != "0" && d >= 0 {
 		return now.Add(-d), nil
 	}
 	if n, err := strconv.ParseInt(s, 10, 64); err == nil && n > 0 {

@@ -14,7 +14,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/nearest"
-	"github.com/opencmq/cmq/internal/cli/flagvalue"
+	"github.com/opencmq/cmq/internal/base/quantity"
 )
 
 // inputMessage is one message from the input, with its settings.
@@ -278,7 +278,7 @@ func (m *inputMessage) setField(v fieldValue, has map[inputField]bool) (err erro
 			v.text += "s"
 		}
 		m.hasDelay = true
-		m.delay, err = flagvalue.ParseDuration(v.text)
+		m.delay, err = quantity.ParseDuration(v.text)
 		if err != nil || m.delay < 0 {
 			return fmt.Errorf("%s: %w", v.field, cmp.Or(err, errors.New("it cannot be negative")))
 		}

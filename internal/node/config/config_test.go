@@ -185,8 +185,8 @@ func TestProblems(t *testing.T) {
 		"section twice":        {file: "log: {level: info}\nlog: {level: debug}\n", want: `configuration: cmq.yaml:2: log is given twice; the first is in line 1`},
 		"misspelt secret":      {file: "auth:\n  secretid: x\n  secret_key: abc\n", want: `configuration: cmq.yaml:2: unknown key "auth.secretid"; did you mean "auth.secret_id"?`},
 		"section without keys": {file: "auth:\n", want: `configuration: cmq.yaml:1: auth is a section; indent its keys below it`},
-		"wrong unit": {file: "storage: {segment_bytes: 64MB}\n", env: keyEnv,
-			want: `configuration: cmq.yaml:1: storage.segment_bytes "64MB" is not a size in bytes, such as 67108864 or 64MiB`},
+		"wrong unit": {file: "storage: {segment_bytes: 64XB}\n", env: keyEnv,
+			want: `configuration: cmq.yaml:1: storage.segment_bytes "64XB" is not a size in bytes, such as 67108864 or 64MiB`},
 		"list": {file: "- a\n", env: keyEnv, want: `configuration: cmq.yaml: is not a list of "key: value" lines`},
 		"neither true nor false": {file: "cluster: {join: maybe}\n", env: keyEnv,
 			want: `configuration: cmq.yaml:1: cluster.join "maybe" is neither true nor false`},
@@ -280,6 +280,13 @@ func TestTextIsNotReinterpreted(t *testing.T) {
 			require.Equal(t, []config.Peer{{ID: 10, Addr: "h" + text + ":1"}}, c.Cluster.Nodes)
 		}
 	}
+}
+
+func TestSettingsAcceptTheSpellingsOfFlags(t *testing.T) {
+	c, err := load(t, "storage: {segment_bytes: 64M}\ncluster: {merge_after: 7d}\n", keyEnv)
+	require.NoError(t, err)
+	require.Equal(t, 64<<20, c.Storage.SegmentBytes)
+	require.Equal(t, 7*24*time.Hour, c.Cluster.MergeAfter)
 }
 
 func TestNumberAndEnumSpellings(t *testing.T) {

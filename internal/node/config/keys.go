@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/base/nearest"
+	"github.com/opencmq/cmq/internal/base/quantity"
 	"github.com/opencmq/cmq/internal/iam/oidc"
 )
 
@@ -162,7 +162,7 @@ func (k *Key) parse(field reflect.Value, raw any) error {
 	text := fmt.Sprint(raw)
 	switch field.Interface().(type) {
 	case time.Duration:
-		d, err := time.ParseDuration(text)
+		d, err := quantity.ParseDuration(text)
 		if err != nil {
 			return fmt.Errorf("%q is not a duration with its unit, such as 500ms, 45s or 2h", text)
 		}
@@ -174,7 +174,7 @@ func (k *Key) parse(field reflect.Value, raw any) error {
 		}
 		field.SetInt(n)
 	case uint64:
-		n, err := parseInteger(text)
+		n, err := quantity.ParseInteger(text)
 		if err != nil || n < 0 {
 			return fmt.Errorf("%q is not a whole number of 0 or more", text)
 		}
@@ -214,43 +214,20 @@ func parseBool(text string) (bool, error) {
 	return b, nil
 }
 
-// units are the suffixes that sizes accept.
-var units = map[string]int64{"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40}
-
 // number parses an integer. A size may have a unit.
 func (k *Key) number(text string) (int64, error) {
 	if !k.size {
-		n, err := parseInteger(text)
+		n, err := quantity.ParseInteger(text)
 		if err != nil {
 			return 0, fmt.Errorf("%q is not a whole number", text)
 		}
 		return n, nil
 	}
-	digits, unit := text, int64(1)
-	for name, bytes := range units {
-		if rest, ok := strings.CutSuffix(text, name); ok {
-			digits, unit = strings.TrimSpace(rest), bytes
-		}
-	}
-	n, err := parseInteger(digits)
-	if err != nil || n > math.MaxInt64/unit || n < math.MinInt64/unit {
+	n, err := quantity.ParseSize(text)
+	if err != nil {
 		return 0, fmt.Errorf("%q is not a size in bytes, such as 67108864 or 64MiB", text)
 	}
-	return n * unit, nil
-}
-
-// parseInteger parses an integer, also in the YAML forms 1_000, 0x10, 0o17 and 1e6. Leading zeros do not make it octal.
-func parseInteger(text string) (int64, error) {
-	plain := strings.ReplaceAll(text, "_", "")
-	base := 10
-	if len(plain) > 1 && plain[0] == '0' && plain[1] > '9' {
-		base = 0
-	}
-	n, err := strconv.ParseInt(plain, base, 64)
-	if f, ferr := strconv.ParseFloat(plain, 64); err != nil && ferr == nil && f == math.Trunc(f) && math.Abs(f) < 1<<53 {
-		return int64(f), nil
-	}
-	return n, err
+	return n, nil
 }
 
 func parseStrings(raw any) ([]string, error) {
@@ -313,7 +290,7 @@ func parsePeer(e any) (p Peer, err error) {
 	for name, v := range m {
 		switch name {
 		case "id":
-			n, err := parseInteger(fmt.Sprint(v))
+			n, err := quantity.ParseInteger(fmt.Sprint(v))
 			if err != nil || n < 0 {
 				return p, fmt.Errorf("id %v is not a whole number", v)
 			}

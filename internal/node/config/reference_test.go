@@ -105,8 +105,8 @@ overrides the default. For cmq server, a variable such as CMQ_DEFAULT_DATA_DIR c
 
 | Kind of value | Syntax |
 |---|---|
-| Duration | A number with a unit: ` + "`500ms`" + `, ` + "`45s`" + `, ` + "`2h`" + `. |
-| Size | A number of bytes, or a number with a unit: ` + "`64MiB`" + `. |
+| Duration | A number with a unit: ` + "`500ms`" + `, ` + "`45s`" + `, ` + "`1h30m`" + `, ` + "`7d`" + `. |
+| Size | A number of bytes, or a number with a unit: ` + "`64MiB`" + `. K, KB and KiB all mean 1024; likewise M, G and T. |
 | String | Used exactly as written, with or without quotes: the name ` + "`1.10`" + ` does not become 1.1. Quote a string that has ` + "`#`" + ` after a space, which would begin a comment. |
 
 ## Checking and reloading

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/quantity"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -96,7 +97,7 @@ func conditionFlags(cmd *cobra.Command, c *adminapi.TrustConditions, maxSeconds 
 			c.Claims[name] = value
 		}
 		if f.Changed("max-duration") {
-			d, err := time.ParseDuration(*limit)
+			d, err := quantity.ParseDuration(*limit)
 			if err != nil || d < time.Second {
 				return exit.Usagef("--max-duration is %q; it must be from 15m to 12h", *limit)
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/api/terms"
+	"github.com/opencmq/cmq/internal/base/quantity"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -179,7 +180,7 @@ func (f *ruleFlags) applyCondition(r *api.AlarmRule) error {
 func parseValue(unit api.Unit, text string) (float64, error) {
 	switch unit {
 	case api.UnitSeconds:
-		d, err := flagvalue.ParseDuration(text)
+		d, err := quantity.ParseDuration(text)
 		return d.Seconds(), err
 	case api.UnitBytes:
 		var bytes flagvalue.Size

@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/quantity"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
-	"github.com/opencmq/cmq/internal/cli/flagvalue"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/cli/output"
 )
@@ -151,7 +151,7 @@ func changeAndWait[Request any](
 }
 
 func durationArgument(text string) (time.Duration, error) {
-	d, err := flagvalue.ParseDuration(text)
+	d, err := quantity.ParseDuration(text)
 	if err != nil {
 		return 0, exit.Usagef("%q: %v", text, err)
 	}

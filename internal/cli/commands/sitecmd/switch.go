@@ -14,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/flagvalue"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
 )
 
@@ -106,13 +107,12 @@ func siteReturnCommand(a *app.App) *cobra.Command {
 	s, only := switchFlags(a, cmd), subjectFlags(cmd)
 	var c adminapi.SwitchChange
 	ignoreSettingsFlag(cmd, &c.IgnoreSettings)
-	timeout := cmd.Flags().Duration("timeout", 0, "give up if the previously active site is not ready for the failback after this time (default: never)")
+	var timeout time.Duration
+	flagvalue.LocalDurationVar(cmd.Flags(), &timeout, "timeout", 0,
+		"give up if the previously active site is not ready for the failback after this time (default: never)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if *timeout < 0 {
-			return exit.Usagef("--timeout is %s; give a time that is not negative", *timeout)
-		}
 		c.Only = only()
-		return s.run(cmd.Context(), c, cmp.Or(*timeout, 1<<63-1))
+		return s.run(cmd.Context(), c, cmp.Or(timeout, 1<<63-1))
 	}
 	return cmd
 }
