@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -14,8 +16,10 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/ops/inspect"
 	"github.com/opencmq/cmq/internal/ops/inspect/inspecttest"
+	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 	"github.com/opencmq/cmq/internal/store"
 )
 
@@ -70,6 +74,10 @@ func TestNewestReplicaGetsItsMissingMessagesFromAnOlderOne(t *testing.T) {
 }
 
 func TestSilenceDoesNotProveThatANodeIsLost(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "cluster.secret")
+	require.NoError(t, os.WriteFile(file, []byte(secret.New()), 0o600))
+	ring, err := secret.Read(file)
+	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
 		state := meta.New()
 		members := []api.Node{{ID: 1}, {ID: 2, Peer: "127.0.0.1:2"}, {ID: 3, Peer: "127.0.0.1:3"}}
@@ -95,6 +103,8 @@ func TestSilenceDoesNotProveThatANodeIsLost(t *testing.T) {
 			near, _ := net.Pipe()
 			return near, nil
 		}
-		require.ErrorContains(t, p.checkOthersAreDown(&Request{Dial: frozen}, state.Table()), "frozen or overloaded")
+		require.ErrorContains(t, p.checkOthersAreDown(&Request{Dial: frozen}, state.Table()), "may be a running node")
+		withSecret := &Request{Dial: frozen, Proof: peerauth.New(ring, nil)}
+		require.ErrorContains(t, p.checkOthersAreDown(withSecret, state.Table()), "it hangs or has stopped")
 	})
 }
