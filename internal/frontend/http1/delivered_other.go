@@ -4,8 +4,8 @@ package http1
 
 import "net"
 
-// WaitDelivered always returns false on this system. The caller then releases messages that may have arrived, and they are delivered
-// again.
-func WaitDelivered(net.Conn) bool { return false }
+// WaitDelivered cannot ask the kernel on this system, and assumes that the client still reads. If it does not, its
+// messages stay locked for their visibility timeout.
+func WaitDelivered(net.Conn) bool { return true }
 
 func peerClosed(net.Conn) bool { return false }

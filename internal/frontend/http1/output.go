@@ -18,6 +18,12 @@ const maxCopiedBody = 32 << 10
 // Respond queues the response of the call that is being finished. status includes the status text, and each line of headers ends
 // with CRLF. After a status of 500 or above, the connection reads no more requests.
 func (c *Conn) Respond(status, headers string, body []byte) {
+	c.RespondHead(status, headers, len(body))
+	c.RespondBody(body)
+}
+
+// RespondHead is the first half of Respond. RespondBody or Abort must follow.
+func (c *Conn) RespondHead(status, headers string, bodySize int) {
 	c.last = c.last || status[0] == '5' || c.server.closing.Load()
 	if c.http10 {
 		c.out = append(c.out, "HTTP/1.0 "...)
@@ -26,7 +32,7 @@ func (c *Conn) Respond(status, headers string, body []byte) {
 	}
 	c.out = append(append(append(c.out, status...), "\r\n"...), headers...)
 	c.out = append(append(c.out, "Date: "...), c.server.date(time.Now())...)
-	c.out = strconv.AppendInt(append(c.out, "\r\nContent-Length: "...), int64(len(body)), 10)
+	c.out = strconv.AppendInt(append(c.out, "\r\nContent-Length: "...), int64(bodySize), 10)
 	switch {
 	case c.last && c.current == len(c.pipeline)-1:
 		c.out = append(c.out, "\r\nConnection: close"...)
@@ -34,6 +40,13 @@ func (c *Conn) Respond(status, headers string, body []byte) {
 		c.out = append(c.out, "\r\nConnection: keep-alive"...)
 	}
 	c.out = append(c.out, "\r\n\r\n"...)
+}
+
+// Abort ends the connection because of err. Nothing more is written.
+func (c *Conn) Abort(err error) { c.writeErr = err }
+
+// RespondBody is the second half of Respond.
+func (c *Conn) RespondBody(body []byte) {
 	if len(body) <= maxCopiedBody {
 		c.out = append(c.out, body...)
 	} else {

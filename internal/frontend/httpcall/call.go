@@ -96,14 +96,7 @@ func (c *Call) Waits() bool {
 func (c *Call) Deadline() time.Time { return c.deadline }
 
 // ClientClosed reports whether the client is known to have closed at least its sending half.
-func (c *Call) ClientClosed() bool {
-	select {
-	case <-c.Peer.disconnected():
-		return true
-	default:
-		return false
-	}
-}
+func (c *Call) ClientClosed() bool { return hasClosed(c.Peer) }
 
 // LogFailure logs a failure that is the server's fault. A port writes at most one line a second: when the server is in trouble, every
 // request may fail.

@@ -20,6 +20,9 @@ import (
 type Peer interface {
 	// Respond writes the response. Each line of headers ends with CRLF. With flush, Respond writes to the connection before it
 	// returns, so that a connection known to be broken yields an error. After a status of 500 or above, the connection is closed.
+	//
+	// With flush, an error means that the client cannot have the whole body. A client that has closed its sending half
+	// may still be reading, so it gets the body once it has acknowledged the head.
 	Respond(status int, headers string, body []byte, flush bool) error
 	// Conn returns the client's connection, or nil if it is unknown.
 	Conn() net.Conn
@@ -65,11 +68,44 @@ func (p HTTP1Peer) Respond(status int, headers string, body []byte, flush bool) 
 	if status != http.StatusOK {
 		line = strconv.Itoa(status) + " " + http.StatusText(status)
 	}
-	p.HTTP1.Respond(line, headers, body)
-	if flush {
-		return p.HTTP1.Flush()
+	if !flush {
+		p.HTTP1.Respond(line, headers, body)
+		return nil
 	}
-	return nil
+	p.HTTP1.RespondHead(line, headers, len(body))
+	err := confirmReader(p, p.HTTP1.Flush)
+	if err != nil {
+		p.HTTP1.Abort(err)
+		return err
+	}
+	p.HTTP1.RespondBody(body)
+	return p.HTTP1.Flush()
+}
+
+var errClientGone = errors.New("the client has disconnected")
+
+// hasClosed reports whether the client is known to have closed at least its sending half.
+func hasClosed(p Peer) bool {
+	select {
+	case <-p.disconnected():
+		return true
+	default:
+		return false
+	}
+}
+
+// confirmReader fails if the client has closed both halves of its connection. Only a write can tell, so it may flush
+// the head of the response. After the body it would be too late: a client may read everything and then reset the
+// connection without an acknowledgement.
+func confirmReader(p Peer, flushHead func() error) error {
+	if !hasClosed(p) {
+		return nil
+	}
+	err := flushHead()
+	if err == nil && (p.Conn() == nil || !http1.WaitDelivered(p.Conn())) {
+		return errClientGone
+	}
+	return err
 }
 
 // netHTTPPeer is a client served by net/http.
@@ -109,6 +145,12 @@ func (p *netHTTPPeer) Respond(status int, headers string, body []byte, flush boo
 	p.w.WriteHeader(status)
 	control := http.NewResponseController(p.w)
 	control.SetWriteDeadline(time.Now().Add(responseTimeout(len(body)))) // not supported by recorders in tests
+	if flush {
+		err := confirmReader(p, control.Flush)
+		if err != nil {
+			return err
+		}
+	}
 	_, err := p.w.Write(body)
 	if err == nil && flush {
 		err = control.Flush()

@@ -7,7 +7,6 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
-	"github.com/opencmq/cmq/internal/frontend/http1"
 )
 
 // pollGrace is how long a poll may take beyond its wait. Clients allow one second.
@@ -87,21 +86,17 @@ func (c *Call) interruption() error {
 
 // Deliver calls send, which must write the response with the messages to the connection. If the client disconnects before or during
 // the write, Deliver undoes the receive, so that the messages do not stay locked without a consumer.
+//
+// Once the response is written completely, its messages are never released, whatever happens to the connection.
 func (c *Call) Deliver(b *frontend.Backend, from frontend.Target, messages []api.Message, send func() error) error {
 	if c.Caller.Principal.Ended() { // the key or its permissions changed during the wait
 		c.release(b, from, messages)
 		return c.Caller.Principal.Refusal()
 	}
-	if send() != nil || c.ClientClosed() && !c.responseReachedClient() {
+	if send() != nil {
 		c.release(b, from, messages)
 	}
 	return ErrSent
-}
-
-// responseReachedClient reports whether the response has reached a client that closed its sending half.
-func (c *Call) responseReachedClient() bool {
-	conn := c.Peer.Conn()
-	return conn != nil && http1.WaitDelivered(conn)
 }
 
 // release undoes a receive on behalf of the client.
