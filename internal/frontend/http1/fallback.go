@@ -46,7 +46,7 @@ func (c *Conn) handOver() {
 	c.releaseState()
 	select {
 	case s.fallbackListener.conns <- &replayConn{Conn: c.net, read: read, owner: c}:
-	case <-s.closed:
+	case <-s.fallbackListener.done: // only after Close: Shutdown stops the fallback when all connections have ended
 		c.lingerAndClose(0)
 	}
 }

@@ -75,3 +75,24 @@ func TestShutdownServesTheRequestAfterASlowHandshake(t *testing.T) {
 		require.Equal(t, http.StatusOK, response.StatusCode)
 	})
 }
+
+func TestShutdownServesARequestForTheFallback(t *testing.T) {
+	for range 20 { // a select chooses at random
+		synctest.Test(t, func(t *testing.T) {
+			config := testConfig()
+			config.Pages = "/console"
+			config.Fallback = http.NotFoundHandler()
+			server := NewServer(config)
+			defer server.Close()
+			client, conn := net.Pipe()
+			defer client.Close()
+			server.stop()
+			server.accept(conn)
+			_, err := io.WriteString(client, "GET /console/ HTTP/1.1\r\nHost: h\r\n\r\n")
+			require.NoError(t, err)
+			response, err := http.ReadResponse(bufio.NewReader(client), nil)
+			require.NoError(t, err)
+			require.Equal(t, http.StatusNotFound, response.StatusCode)
+		})
+	}
+}
