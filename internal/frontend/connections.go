@@ -1,5 +1,11 @@
 package frontend
 
+import (
+	"log/slog"
+	"sync/atomic"
+	"time"
+)
+
 // DefaultMaxConns is a port's limit on connections if the node has enough memory.
 const DefaultMaxConns = 20_000
 
@@ -22,4 +28,22 @@ func MaxConns(limit int, budget int64, offersTLS bool) int {
 		each = budgetPerTLSConn
 	}
 	return int(min(int64(limit), max((budget-budgetWithoutConns)/each, minConns)))
+}
+
+// ConnLimitLog logs that a port is at its limit on connections, at most once a minute. It is safe for concurrent use.
+type ConnLimitLog struct {
+	quietTill atomic.Int64 // a time.Duration of the monotonic clock
+}
+
+// Reached is called for each connection that arrives at the limit. now is the monotonic time.
+func (l *ConnLimitLog) Reached(log *slog.Logger, now time.Duration, port string, limit int) {
+	quietTill := l.quietTill.Load()
+	if int64(now) < quietTill {
+		return
+	}
+	isFirst := l.quietTill.CompareAndSwap(quietTill, int64(now+time.Minute))
+	if isFirst {
+		log.Warn("a client port is at its connection limit, and evicts or refuses connections; "+
+			"use fewer connections, more nodes or more memory", "port", port, "max_connections", limit)
+	}
 }

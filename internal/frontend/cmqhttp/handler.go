@@ -70,7 +70,7 @@ type Config struct {
 
 	CallTimeout   time.Duration // for Backend calls other than polls; default: 8 s, because clients give up after 10 s
 	NodeMemory    int64         // see frontend.ReplyLimits
-	MaxConns      int           // at this limit, new connections evict unauthenticated ones; default: 20,000
+	MaxConns      int           // at this limit, new connections evict others, see httpcall.Config; default: 20,000
 	MaxConnsPerIP int           // default: MaxConns
 
 	Audit    *frontend.AuditBuffer   // nil disables auditing

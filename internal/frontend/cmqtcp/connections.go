@@ -35,7 +35,11 @@ func (s *connTracker) enter(server *Server, nc net.Conn) (c, evicted *conn) {
 	ip := proxy.RemoteAddr(nc).Addr()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || s.unavailable || len(s.conns) >= server.config.MaxConns || s.perIP[ip] >= server.config.MaxConnsPerIP {
+	if s.closed || s.unavailable {
+		return nil, nil
+	}
+	if config := &server.config; len(s.conns) >= config.MaxConns || s.perIP[ip] >= config.MaxConnsPerIP {
+		server.limitLog.Reached(config.Logger, config.Clock.Mono(), "tcp", config.MaxConns)
 		return nil, nil
 	}
 	s.lastID++

@@ -3,6 +3,7 @@ package cmqtcp
 import (
 	"encoding/binary"
 	"io"
+	"log/slog"
 	"net"
 	"strings"
 	"testing"
@@ -66,12 +67,17 @@ func TestLargestFrame(t *testing.T) {
 
 func TestTooManyConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(c *Config) { c.MaxConns, c.MaxUnauthenticated = 4, 2 })
+		var log strings.Builder
+		r := newRig(t, func(c *Config) {
+			c.MaxConns, c.MaxUnauthenticated = 4, 2
+			c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		})
 		first, second := r.login(), r.login()
 		oldest, young := r.dial(), r.dial()
 		require.Equal(t, Stats{Conns: 4, Unauthenticated: 2}, r.server.Stats())
 		r.dial().closed()
 		require.EqualValues(t, 1, r.server.Stats().Refused)
+		require.Contains(t, log.String(), "port=tcp max_connections=4")
 		second.conn.Close()
 		synctest.Wait()
 		newcomer := r.login() // a client with a key gets in, and the oldest unauthenticated connection is evicted

@@ -65,6 +65,7 @@ type Server struct {
 	replies *frontend.ReplyMemory
 	running sync.WaitGroup // connections
 
+	limitLog    frontend.ConnLimitLog
 	badFrames   atomic.Uint64
 	refused     atomic.Uint64
 	lastFailure atomic.Int64 // Unix seconds of the last logged failure, see logFailure

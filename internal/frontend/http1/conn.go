@@ -69,6 +69,9 @@ func (c *Conn) Net() net.Conn { return c.net }
 // the connection can finish them, so the request must not wait for what they hold.
 func (c *Conn) Pipelined() bool { return c.current < len(c.pipeline) }
 
+// CloseAfterPipeline makes the connection close once the requests that have begun are answered.
+func (c *Conn) CloseAfterPipeline() { c.last = true }
+
 // unwrap returns the connection below all layers, such as TLS and the PROXY protocol.
 func unwrap(conn net.Conn) net.Conn {
 	for {

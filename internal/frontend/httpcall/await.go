@@ -56,6 +56,7 @@ func (c *Call) Render() error {
 // awaitResult waits for the reply to the started request.
 func (c *Call) awaitResult() (*api.Reply, error) {
 	ended := c.wait()
+	c.leavePoll()
 	if ended != nil && errors.Is(c.failure, context.Canceled) {
 		c.failure = ended
 	}
@@ -103,6 +104,8 @@ func (c *Call) wait() (ended error) {
 		}
 		ended = c.interruption()
 	case <-stopped:
+		ended = c.interruption()
+	case <-c.polling.eviction():
 		ended = c.interruption()
 	case <-refused:
 		ended = c.Caller.Principal.Refusal()

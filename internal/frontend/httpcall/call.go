@@ -34,6 +34,8 @@ type Call struct {
 	attempt  bool        // the request is a receive that the client can repeat; see interruption
 	counted  bool        // the request holds a slot in frontend.Polls
 	wakeConn *http1.Conn // the connection to wake when the result arrives, or nil
+
+	polling *trackedConn // the connection while a long poll lets it be evicted, or nil
 }
 
 // The values of Call.Err that are not failures.
@@ -89,6 +91,9 @@ func (c *Call) Ready() bool { return c.Err != ErrDeferred && (c.Err != ErrStarte
 
 // Waits implements http1.Call.
 func (c *Call) Waits() bool {
+	if isClosed(c.polling.eviction()) {
+		return false
+	}
 	return c.Err == ErrStarted && c.poll && len(c.done) == 0 && !c.port.Polls.Ended() && !c.Caller.Principal.Ended() && time.Now().Before(c.deadline)
 }
 

@@ -85,9 +85,11 @@ func (p HTTP1Peer) Respond(status int, headers string, body []byte, flush bool) 
 var errClientGone = errors.New("the client has disconnected")
 
 // hasClosed reports whether the client is known to have closed at least its sending half.
-func hasClosed(p Peer) bool {
+func hasClosed(p Peer) bool { return isClosed(p.disconnected()) }
+
+func isClosed(c <-chan struct{}) bool {
 	select {
-	case <-p.disconnected():
+	case <-c:
 		return true
 	default:
 		return false

@@ -31,7 +31,7 @@ type Config struct {
 	MaxPollWait   time.Duration // the longest wait that a queue can be configured with
 	Memory        *frontend.Memory
 	Replies       frontend.ReplyLimits
-	MaxConns      int // at this limit, new connections evict unauthenticated ones
+	MaxConns      int // at this limit, new connections evict unauthenticated ones and long polls
 	MaxConnsPerIP int
 
 	// Gate is for verifying and decoding requests, for parsing and testing filter policies, and for the node's searches.
@@ -45,6 +45,7 @@ type Port struct {
 
 	replies     *frontend.ReplyMemory
 	conns       connTracker
+	limitLog    frontend.ConnLimitLog
 	timers      sync.Pool    // stopped timers
 	lastFailure atomic.Int64 // Unix seconds of the last logged failure, see Call.LogFailure
 }

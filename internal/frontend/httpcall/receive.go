@@ -15,8 +15,8 @@ const pollGrace = 500 * time.Millisecond
 // ErrTooManyPolls is ErrThrottled for a receive that would exceed the limit on long polls.
 var ErrTooManyPolls error = new(*api.ErrThrottled)
 
-// StartReceive is Start for a receive. The receive ends early if the client disconnects or if the server stops;
-// see interruption. It can fail with ErrTooManyPolls.
+// StartReceive is Start for a receive. The receive ends early if the client disconnects, if the server stops, or if
+// its connection is evicted; see interruption. It can fail with ErrTooManyPolls.
 func (c *Call) StartReceive(b *frontend.Backend, from frontend.Target, req *api.Receive, render func(*api.Reply) error) error {
 	c.attempt = req.Attempt != api.DedupHash{}
 	if req.Wait != 0 || req.DefaultWait {
@@ -33,9 +33,24 @@ func (c *Call) StartReceive(b *frontend.Backend, from frontend.Target, req *api.
 		wait = c.port.MaxPollWait
 	}
 	c.waitLong(max(wait+pollGrace, c.port.CallTimeout)) // only a safeguard: a healthy Backend ends the wait itself
+	if c.counted {
+		c.polling = c.port.conns.enterPoll(c.Peer.Conn(), c.wakeConn)
+	}
 	c.render = render
 	c.pending = c.newRead().Receive(b, from, req, c)
 	return ErrStarted
+}
+
+// leavePoll ends the time in which the connection can be evicted. If it was evicted, it closes after the response.
+func (c *Call) leavePoll() {
+	if c.polling == nil {
+		return
+	}
+	c.port.conns.leavePoll(c.polling)
+	if c.wakeConn != nil && isClosed(c.polling.eviction()) { // net/http closes every connection
+		c.wakeConn.CloseAfterPipeline()
+	}
+	c.polling = nil
 }
 
 // Received implements frontend.Receiver.
