@@ -191,6 +191,7 @@ func (n *Node) buildHosting() {
 	n.gate = httpcall.NewGate()
 	n.memory = &engine.Memory{Limit: o.Memory}
 	budget := n.newReplayBudget()
+	n.site.Reports.SetBudget(budget)
 	n.hosting = hosting.NewManager(hosting.Config{
 		Self: o.ID, Seeds: o.Nodes, Site: o.Site, FirstBlock: o.FirstBlock, Limits: o.Limits, SetRate: o.SetRate,
 		Memory:     n.memory,

@@ -86,7 +86,7 @@ func New(cfg Config) *Service {
 	s.Replication = replication.New(node, meta, sets, s.Link, s.Lease)
 	s.Syncer = metasync.New(node, meta, sets, cfg.Secrets, s.Link, s.Lease)
 	s.Reports = reports.New(node, meta, sets, s.Link)
-	s.Health = health.New(node, meta, sets, s.Link, s.Lease, s.Reports.UncertainCount, cfg.CollectSettings)
+	s.Health = health.New(node, meta, sets, s.Link, s.Lease, s.Reports, cfg.CollectSettings)
 	cluster := switching.NewCluster(node, meta.Store(), sets, s.Link, s.Lease, witness, s.Syncer, s.Health)
 	s.Switches = switching.NewDriver(node, meta, sets, cluster)
 	pair := pairing.Config{

@@ -20,6 +20,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/site/status"
 )
 
 // runReconcile runs cmq site reconcile at the old site of a fake pair. The promoted site returns one entry on each page, and a gap.
@@ -126,4 +127,46 @@ func TestEveryFormOfTheReportSaysThatIDsAreMissing(t *testing.T) {
 		_, out, _ := runReconcile(t, "", line)
 		require.Contains(t, out, `"missing_ids"`, line)
 	}
+}
+
+func TestReconcileSaysThatDiskSpaceIsLacking(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			waits := adminapi.SiteTrouble{Kind: status.TroubleReportWaits}
+			_ = json.NewEncoder(w).Encode(adminapi.SitesStatus{Troubles: []adminapi.SiteTrouble{waits}})
+			return
+		}
+		var ask adminapi.Reconcile
+		var answer adminapi.Reconciled
+		_ = json.NewDecoder(r.Body).Decode(&ask)
+		switch {
+		case ask.Gaps != nil:
+			answer.Gaps = []api.FailoverGap{{Account: "1", Queue: "orders"}}
+		case ask.Entries == nil:
+			answer.Site = &adminapi.ReconcileSite{Other: "north", Forced: !ask.OtherSite}
+		case ask.Entries.Settle != "":
+			refusal := adminapi.Wrap(adminapi.CodeConflict, api.ErrDiskFull)
+			refusal.SetHeaders(w.Header())
+			http.Error(w, refusal.Message, refusal.Status)
+			return
+		default:
+			answer.Page.Kinds = map[api.DiscrepancyKind]api.DiscrepancyCounts{api.OnlyAtOldSite: {Open: 12}}
+		}
+		_ = json.NewEncoder(w).Encode(answer)
+	}))
+	defer node.Close()
+	run := func(flag string) (int, string) {
+		var text bytes.Buffer
+		a := &app.App{Stdin: strings.NewReader(""), Stdout: &text, Stderr: &text}
+		code := cli.Run(t.Context(), a, cli.StartNode, []string{"site", "reconcile", flag, "--admin", node.URL})
+		return code, text.String()
+	}
+	code, out := run("--restore")
+	require.NotEqual(t, exit.OK, code, out)
+	require.Contains(t, out, "entries left: 12")
+	require.Contains(t, out, "run the consumers")
+
+	code, out = run("--summary")
+	require.Equal(t, exit.OK, code, out)
+	require.Contains(t, out, "because it waits for disk space at the new site")
 }

@@ -60,7 +60,7 @@ type Config struct {
 	Clock   clock.Clock
 }
 
-// Budget implements engine.ReplayBudget and engine.ReportBudget. It is safe for concurrent use.
+// Budget implements engine.ReplayBudget, engine.ReportBudget and reports.Budget. It is safe for concurrent use.
 type Budget struct {
 	cfg Config
 

@@ -26,6 +26,12 @@ func (b *Budget) ReportHasRoom(small bool) bool {
 	return measured && room > 0
 }
 
+// ReportLacksRoom reports whether the ledger's disks are known to lack room for a large transfer.
+func (b *Budget) ReportLacksRoom() bool {
+	room, measured := b.roomForReport(b.cfg.Table(), false)
+	return measured && room <= 0
+}
+
 // ReportWaitsFor reports whether the ledger's disks are known to lack room, and a set stores data on one of them.
 func (b *Budget) ReportWaitsFor(id api.SetID) bool {
 	table := b.cfg.Table()
@@ -62,4 +68,46 @@ func (b *Budget) ChargeReport(entries, bytes int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.chargeDisks(set, entries, bytes)
+}
+
+// restoreShares divides the room of a restore. It runs on one node, but can need more space than it is charged.
+const restoreShares = 2
+
+// AdmitRestore implements reconcile.RestoreBudget. A restore may use a part of the margin, like the end of a replay,
+// because a waiting report has taken all the room outside it. Disks that are not measured yet count as having room.
+func (b *Budget) AdmitRestore(destinations []api.ShardID, bytes int) bool {
+	table := b.cfg.Table()
+	var sets []*api.Set
+	for _, shard := range destinations {
+		if set := setOfShard(table, shard); set != nil && !slices.Contains(sets, set) {
+			sets = append(sets, set)
+		}
+	}
+	margin := b.cfg.SoftThreshold() / diskMarginShare / finalMarginShare
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, set := range sets {
+		if room, measured := b.roomOnDisks(set, margin, restoreShares); measured && room < int64(bytes) {
+			return false
+		}
+	}
+	for _, set := range sets {
+		b.chargeDisks(set, 1, bytes)
+	}
+	return true
+}
+
+// setOfShard returns the set of a queue's or a topic's shard, or nil if this node does not know it.
+func setOfShard(table *meta.Table, id api.ShardID) *api.Set {
+	if queue := table.QueueByID(id.Queue()); queue != nil {
+		for _, shard := range queue.Shards {
+			if shard.ID == id {
+				return table.Set(shard.Set)
+			}
+		}
+	}
+	if topic := table.TopicByID(api.TopicID(table.UnitOf(id).Shard.Queue())); topic != nil {
+		return table.Set(topic.Set)
+	}
+	return nil
 }

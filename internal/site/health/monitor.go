@@ -23,20 +23,25 @@ import (
 
 // Monitor collects the state of the link, the fence and the sets. It has no state of its own.
 type Monitor struct {
-	node      *local.Node
-	meta      *local.Metadata
-	sets      *local.Sets
-	link      *link.Link
-	lease     *lease.Keeper
-	uncertain func() int64
-	settings  func(context.Context) drift.Site
+	node     *local.Node
+	meta     *local.Metadata
+	sets     *local.Sets
+	link     *link.Link
+	lease    *lease.Keeper
+	report   Report
+	settings func(context.Context) drift.Site
 }
 
-// New returns a Monitor. uncertain returns the number of open entries in this site's reconciliation report. settings collects
-// the settings of this site's nodes.
-func New(node *local.Node, metadata *local.Metadata, sets *local.Sets, l *link.Link, keeper *lease.Keeper, uncertain func() int64,
-	settings func(context.Context) drift.Site) *Monitor {
-	return &Monitor{node: node, meta: metadata, sets: sets, link: l, lease: keeper, uncertain: uncertain, settings: settings}
+// Report is this site's reconciliation report.
+type Report interface {
+	UncertainCount() int64 // its open entries
+	LacksRoom() bool
+}
+
+// New returns a Monitor. settings collects the settings of this site's nodes.
+func New(node *local.Node, metadata *local.Metadata, sets *local.Sets, l *link.Link, keeper *lease.Keeper,
+	report Report, settings func(context.Context) drift.Site) *Monitor {
+	return &Monitor{node: node, meta: metadata, sets: sets, link: l, lease: keeper, report: report, settings: settings}
 }
 
 // Link returns this node's view of the link. It sends no requests.
@@ -96,7 +101,7 @@ func (m *Monitor) uncertainAtLeader() int {
 	if !m.meta.Leading() {
 		return 0
 	}
-	return int(m.uncertain())
+	return int(m.report.UncertainCount())
 }
 
 // setReplication holds the replication statistics of one set.

@@ -114,7 +114,8 @@ func (m *Monitor) siteReport(ctx context.Context) *status.Report {
 	defer cancel()
 	table := m.meta.Table()
 	report := &status.Report{Switch: table.Sites().Switch, Site: adminapi.SiteStatus{Number: m.node.Site, Name: m.node.SiteName, Answers: true}}
-	report.Site.Link, report.Site.Uncertain = m.Link(), int(m.uncertain())
+	report.Site.Link, report.Site.Uncertain = m.Link(), int(m.report.UncertainCount())
+	report.LedgerLacksRoom = m.report.LacksRoom()
 	if table.Sites().MetadataOwner == m.node.Site {
 		report.OwnerUnits = table.Units()
 	}

@@ -15,6 +15,8 @@ type Settler struct {
 	Sites
 	Site api.SiteID
 	Now  time.Time
+
+	Budget RestoreBudget // nil: a restore stops only at a full disk
 }
 
 // To settle an entry, one operation moves it to the ledger's transfer list and gives it a transfer number. The action is stored in the
@@ -90,9 +92,27 @@ func (s Settler) settle(ctx context.Context, ask *api.Reconcile, entries []*Entr
 		}
 		return nil
 	}
+	if ask.Settle != api.Restored {
+		return s.claimAndComplete(ctx, ask.Settle, entries, page)
+	}
+	admitted, err := s.admitRestores(ctx, entries)
+	if err != nil {
+		return err
+	}
+	err = s.claimAndComplete(ctx, ask.Settle, entries[:admitted], page)
+	if err == nil && admitted < len(entries) {
+		return noRoomToRestore(admitted)
+	}
+	return err
+}
+
+func (s Settler) claimAndComplete(
+	ctx context.Context, how api.Settlement, entries []*Entry, page *api.ReportPage,
+) error {
 	// claiming messages stored after the fork point touches only the ledger
 	sameGroup := func(a, b *Entry) bool { return a.Kind.StoredAfterFork() && b.Kind.StoredAfterFork() || sameRun(a, b) }
-	if err := forEachGroup(entries, sameGroup, func(run []*Entry) error { return s.claim(ctx, ask.Settle, run, page) }); err != nil || len(entries) == 0 {
+	err := forEachGroup(entries, sameGroup, func(run []*Entry) error { return s.claim(ctx, how, run, page) })
+	if err != nil || len(entries) == 0 {
 		return err
 	}
 	return s.CompletePending(ctx)

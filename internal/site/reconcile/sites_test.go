@@ -340,7 +340,9 @@ func (r *testSite) tryPages(ask api.Reconcile) (all api.ReportPage, err error) {
 	}
 }
 
-func (r *testSite) settler() Settler { return Settler{r, r.id.Site(), time.UnixMilli(r.now)} }
+func (r *testSite) settler() Settler {
+	return Settler{Sites: r, Site: r.id.Site(), Now: time.UnixMilli(r.now), Budget: &r.budget}
+}
 
 func (r *testSite) pages(ask api.Reconcile) api.ReportPage {
 	all, err := r.tryPages(ask)

@@ -13,7 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/raft/set"
 )
 
-// testBudget is an engine.ReportBudget. The zero value has room.
+// testBudget is an engine.ReportBudget and a RestoreBudget. The zero value has room.
 type testBudget struct {
 	inMargin, inFinalMargin bool
 	otherDisks              bool // the set shares no disk with the ledger
@@ -22,6 +22,8 @@ type testBudget struct {
 func (b *testBudget) ReportHasRoom(small bool) bool {
 	return !b.inFinalMargin && (small || !b.inMargin)
 }
+
+func (b *testBudget) AdmitRestore([]api.ShardID, int) bool { return !b.inFinalMargin }
 
 func (*testBudget) ChargeReport(int, int)           {}
 func (b *testBudget) ReportWaitsFor(api.SetID) bool { return !b.ReportHasRoom(false) && !b.otherDisks }
@@ -112,16 +114,36 @@ func TestWaitingReportReadsNoSnapshotsAndPauses(t *testing.T) {
 	require.Equal(t, 10, old.transfers)
 }
 
-func TestSettlingEndsAReportThatNeverGetsRoom(t *testing.T) {
+func TestConsumingAndRestoringEndAReportThatNeverGetsRoom(t *testing.T) {
 	old, dest := returnWithBacklog(t, testBudget{inFinalMargin: true})
 	require.ErrorIs(t, old.reportFor(time.Minute), api.ErrDiskFull)
-	restored := 0
-	for range 6 {
+	open := len(dest.entries())
+	restore := func() error {
+		_, err := dest.tryPages(api.Reconcile{Settle: api.Restored})
+		return err
+	}
+	require.ErrorIs(t, restore(), api.ErrDiskFull)
+	require.GreaterOrEqual(t, len(dest.entries()), open-1, "pay has a backlog, so only letters may get its message")
+
+	dest.consume(pay, 10)
+	dest.consume(pay, 10)
+	require.ErrorIs(t, restore(), api.ErrDiskFull)
+	open = len(dest.entries())
+	require.ErrorIs(t, restore(), api.ErrDiskFull)
+	require.Len(t, dest.entries(), open, "the consumers have not taken the previous portion")
+
+	const portion = 4 // messages of largeBody
+	consumed := 0
+	for round := 0; consumed < largeReport; round++ {
+		require.Less(t, round, largeReport)
+		got := dest.consume(pay, 10)
+		require.LessOrEqual(t, len(got), portion)
+		consumed += len(got)
 		_ = old.reportFor(maxRoomPause) // refused, except for the last times
-		restored += int(dest.pages(api.Reconcile{Settle: api.Restored}).Done)
+		_ = restore()
 	}
 	require.Empty(t, old.unreported())
-	require.Equal(t, largeReport+1, restored)
+	require.Empty(t, dest.entries())
 }
 
 func TestEntriesWithoutBodiesWaitForRoomToo(t *testing.T) {

@@ -31,6 +31,7 @@ type Reporter struct {
 	link  *link.Link
 	sites sites
 
+	budget    Budget
 	uncertain atomic.Int64 // see UncertainCount
 }
 
@@ -42,8 +43,20 @@ func New(node *local.Node, metadata *local.Metadata, sets *local.Sets, l *link.L
 // SetConverter sets the conversion of the published messages that are restored to a queue. It must be called before any report is settled.
 func (r *Reporter) SetConverter(convert reconcile.Converter) { r.sites.convert = convert }
 
+// Budget knows the free space of this site's disks; see package headroom.
+type Budget interface {
+	reconcile.RestoreBudget
+	ReportLacksRoom() bool
+}
+
+// SetBudget must be called before the node serves requests.
+func (r *Reporter) SetBudget(budget Budget) { r.budget = budget }
+
+// LacksRoom reports whether this site has a report, and its disks have no room for more of it.
+func (r *Reporter) LacksRoom() bool { return r.budget.ReportLacksRoom() }
+
 func (r *Reporter) settler() reconcile.Settler {
-	return reconcile.Settler{Sites: r.sites, Site: r.meta.Table().Site(), Now: r.node.Clock.Now()}
+	return reconcile.Settler{Sites: r.sites, Site: r.meta.Table().Site(), Now: r.node.Clock.Now(), Budget: r.budget}
 }
 
 // ReportDemotedUnits writes the reconciliation report for the demoted units of the sets that this node leads, until the node stops.

@@ -20,7 +20,12 @@ type Report struct {
 	Units      []api.MirrorStatus  `json:"families"`
 	OwnerUnits []meta.Unit         `json:"listed,omitempty"` // all units, if the site owns the metadata; the follower may not know them yet
 	Settings   drift.Site          `json:"settings,omitzero"`
+
+	LedgerLacksRoom bool `json:"ledgerLacksRoom,omitempty"` // no disk space for more of its reconciliation report
 }
+
+// TroubleReportWaits is the kind of the trouble of a site whose reconciliation report waits for disk space.
+const TroubleReportWaits = "report-waits"
 
 // Table is the metadata of the site that the operator has asked.
 type Table interface {
@@ -35,10 +40,17 @@ type siteView struct {
 	*adminapi.SiteStatus
 	units map[api.ShardID][]*api.MirrorStatus // two entries during a relocation
 	table Table
+
+	ledgerLacksRoom bool
+	// unreported counts the active queues that have no mirror, because the other site has not reported them yet.
+	// mirrored has the counts of all other queues.
+	unreported int
+	mirrored   adminapi.MirrorCounts
 }
 
 func newSiteView(table Table, r *Report, into *adminapi.SiteStatus) *siteView {
-	s := &siteView{into, make(map[api.ShardID][]*api.MirrorStatus, len(r.Units)), table}
+	s := &siteView{SiteStatus: into, table: table, ledgerLacksRoom: r.LedgerLacksRoom}
+	s.units = make(map[api.ShardID][]*api.MirrorStatus, len(r.Units))
 	for i := range r.Units {
 		f := &r.Units[i]
 		s.units[f.PlacementUnit] = append(s.units[f.PlacementUnit], f)
@@ -119,6 +131,13 @@ func queueAt(views [2]*siteView, shards []meta.Unit) adminapi.QueueAtSites {
 		q.Behind = q.Behind.Plus(c.Behind())
 		q.Degraded, q.Stalled, q.Seeding, q.Demoted = q.Degraded || c.Degraded > 0, q.Stalled || c.Stalled > 0, q.Seeding || c.Seeding > 0, q.Demoted || c.Demoted > 0
 	}
+	for i, s := range views {
+		if counts[i].Active > 0 && counts[1-i].Demoted > 0 {
+			s.unreported++
+		} else {
+			s.mirrored.Add(counts[i])
+		}
+	}
 	if len(q.ActiveAt) > 0 {
 		return q
 	}
@@ -197,11 +216,31 @@ func (s *siteView) count(shards []meta.Unit, other *siteView) (c adminapi.Mirror
 	return c
 }
 
+// replicationTroubles returns the troubles of a site that answers. A queue that is not reported yet has no mirror, so
+// its lag says nothing about the link or about what the other site has.
+func (s *siteView) replicationTroubles() []adminapi.SiteTrouble {
+	health := s.SiteHealth
+	health.AsyncBehind = s.mirrored.AsyncBehind
+	health.SyncBehind = s.mirrored.SyncBehind
+	if s.unreported == 0 || !s.ledgerLacksRoom {
+		return health.Troubles()
+	}
+	health.Seeding = s.mirrored.Seeding
+	return append(health.Troubles(), adminapi.SiteTrouble{
+		Kind: TroubleReportWaits,
+		What: fmt.Sprintf("the reconciliation report waits for disk space; queues and topics without a mirror: %d",
+			s.unreported),
+		Means: "They are not replicated to " + s.Link.To + " until their report is complete. " +
+			"If this site is lost now, their messages can be lost too.",
+		Do: "Run the consumers at this site, add disk space, or settle entries with: cmq site reconcile",
+	})
+}
+
 // problems lists the problems of one site. While the link is down, it does not also report that the site does not respond.
 func (s *siteView) problems(linkUp bool) (list []adminapi.SiteTrouble) {
 	switch {
 	case s.Answers:
-		list = s.Troubles()
+		list = s.replicationTroubles()
 	case linkUp:
 		list = append(list, adminapi.SiteTrouble{Kind: "silent", What: "the site did not answer the status request: " + s.Why,
 			Means: "The state of the queues and topics that are active at that site is unknown.", Do: "Run cmq cluster status at that site."})

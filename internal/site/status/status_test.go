@@ -86,6 +86,28 @@ func TestCombine(t *testing.T) {
 	}
 }
 
+func TestQueueWithoutAReportIsNotBlamedOnTheLink(t *testing.T) {
+	old := reportOf("north", true, api.MirrorStatus{Role: api.MirrorDemoted})
+	mirror := reportOf("north", true, api.MirrorStatus{Role: api.MirrorStandby})
+	for name, row := range map[string]struct {
+		there     *Report
+		lacksRoom bool
+		want      []string
+	}{
+		"the report waits for space": {old, true, []string{"south:report-waits", "north:ceded"}},
+		"the report is on its way":   {old, false, []string{"south:seeding", "north:ceded"}},
+		"the report is complete":     {mirror, true, []string{"south:behind", "south:seeding"}},
+	} {
+		here := reportOf("south", true, api.MirrorStatus{Role: api.MirrorActive, Lag: api.Lag{Millis: 33_000}})
+		here.LedgerLacksRoom = row.lacksRoom
+		var troubles []string
+		for _, one := range Combine(twoShardTable{}, here, row.there).Troubles {
+			troubles = append(troubles, one.Site+":"+one.Kind)
+		}
+		require.Equal(t, row.want, troubles, name)
+	}
+}
+
 func TestQueuesThatOnlyTheMetadataOwnerKnowsAreShown(t *testing.T) {
 	here, there := reportOf("north", true, api.MirrorStatus{}), reportOf("south", true, api.MirrorStatus{})
 	there.Site.Number, there.OwnerUnits = 2, []meta.Unit{

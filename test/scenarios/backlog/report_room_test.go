@@ -82,6 +82,7 @@ func TestReportWaitsForRoomUntilConsumersHaveDrainedTheNewSite(t *testing.T) {
 		for _, q := range promoted.Site.Health.Status(c.ctx, true).Queues {
 			require.Equal(t, q.Name == "large", q.Demoted, q.Name)
 		}
+		c.awaitSiteStatus("the status names the cause", "the reconciliation report waits for disk space")
 
 		c.consume("large", (*client.Queue).BatchDelete)
 		c.await("the report is complete", c.mirrorsAreComplete)
@@ -93,6 +94,60 @@ func TestReportWaitsForRoomUntilConsumersHaveDrainedTheNewSite(t *testing.T) {
 			return nil
 		})
 		c.consume("small", (*client.Queue).BatchDelete)
+		c.await("the report is restored", c.restoreReport)
+		c.drain(nil)
+	})
+}
+
+// The report fits at the new site, but a second copy of its messages does not.
+func TestRestoreStopsWhileSendsStillPass(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		const onlyAtOldSite = 120
+		north := nodetest.StartSite(t, 1, 1, fullClusterOptions(0)...)
+		south := nodetest.StartSite(t, 2, 1, fullClusterOptions(0)...)
+		nodetest.LinkSites(t, north.Node(1), south.Node(1))
+		c := newFullCluster(north, 0)
+		north.Machine(1).Disk.SetBudget(-1)
+		c.standby = south
+		large := c.queue("large", client.Settings{Site: client.SiteAsync}, client.SendOptions{}, "large")
+		c.must(c.sdk.CreateQueue(c.ctx, "other", client.Settings{Site: client.SiteAsync}))
+		c.await("the mirrors exist", c.mirrorsAreComplete)
+		south.StopTogether(1)
+		for range onlyAtOldSite {
+			require.NoError(t, large())
+		}
+		north.StopTogether(1)
+
+		south.Restart(1)
+		promoted := south.Node(1)
+		promoted.MustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, OperatorConfirmed: true}, promoted)
+		c.Cluster = south
+		c.sdk = c.CMQ(1, client.WithRetries(0))
+		north.Restart(1)
+		c.standby = north
+		c.await("the report is complete", c.mirrorsAreComplete)
+		disk := south.Machine(1).Disk
+		disk.SetBudget(disk.Used() + reserve + reserve/2)
+
+		ask := api.Reconcile{Settle: api.Restored}
+		for round := range 10 { // without consumers, repeating does not use up the margin
+			<-time.After(3 * time.Second) // the disk is measured again
+			at := []*nodetest.Cluster{north, south}[round%2]
+			request := &adminapi.Reconcile{Entries: &ask, OtherSite: at == north}
+			for ask.From = (api.Position{}); ; {
+				answer, err := adminapi.ReconcileSites.Call(c.ctx, at.Admin(1), request)
+				if refusal, stopped := errors.AsType[*adminapi.Error](err); stopped {
+					require.Equal(t, api.ErrDiskFull.Reason, refusal.Details.Reason, "%v", err)
+					break
+				}
+				require.NoError(t, err)
+				require.NotNil(t, answer.Page.Next, "the restore has not stopped")
+				ask.From = *answer.Page.Next
+			}
+			c.must(c.sdk.Queue("other").Send(c.ctx, "sent after the restore"))
+		}
+
+		c.consume("large", (*client.Queue).BatchDelete)
 		c.await("the report is restored", c.restoreReport)
 		c.drain(nil)
 	})

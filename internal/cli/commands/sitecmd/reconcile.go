@@ -254,6 +254,9 @@ func (r *reconciler) settle() error {
 		}
 		return nil
 	})
+	if s.Settled == api.Restored && isDiskFull(err) {
+		return r.restoreStoppedError()
+	}
 	if err != nil {
 		return fmt.Errorf("%w\nat least %d messages were %s; you can safely repeat the command, because it settles no entry twice", err, s.Messages, s.Settled)
 	}
@@ -269,4 +272,30 @@ func (r *reconciler) settle() error {
 		_ = r.warnOfGaps() // the messages are restored, even if this query fails
 	}
 	return r.showSettlement(&s)
+}
+
+func isDiskFull(err error) bool {
+	refusal, ok := errors.AsType[*adminapi.Error](err)
+	return ok && refusal.Details != nil && refusal.Details.Reason == api.ErrDiskFull.Reason
+}
+
+// restoreStoppedError counts the selected entries that a restore has left for lack of disk space.
+func (r *reconciler) restoreStoppedError() error {
+	const advice = "run the consumers at the new site or add disk space, and then repeat the command; " +
+		"consumed messages leave the disks after a minute or two"
+	ask := r.query
+	ask.Settle = ""
+	ask.Summary = true
+	r.missingIDs = api.MissingIDs{} // the pages are visited again
+	var left uint64
+	err := r.eachPage(ask, false, func(page *api.ReportPage) error {
+		for _, counts := range page.Kinds {
+			left += counts.Open
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("the restore has stopped to leave disk space for sends\n%s", advice)
+	}
+	return fmt.Errorf("the restore has stopped to leave disk space for sends; entries left: %d\n%s", left, advice)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/output"
+	"github.com/opencmq/cmq/internal/site/status"
 )
 
 // maxEntriesShown is the maximum number of entries in a table. JSON and CSV output has all entries.
@@ -73,8 +74,17 @@ func (r *reconciler) gapReason() string {
 		return "the old site has not come back"
 	case r.sites[0].Paused:
 		return "the link is paused (resume it with: cmq site resume)"
+	case r.reportWaitsForSpace():
+		return "it waits for disk space at the new site (run the consumers there, add space, or settle entries)"
 	}
 	return "the old site is back, but has not sent its unreplicated changes for them yet"
+}
+
+// reportWaitsForSpace asks for the status of the sites. It returns false if that fails.
+func (r *reconciler) reportWaitsForSpace() bool {
+	all, err := app.Fetch(r.cmd, r.Operator, adminapi.GetSiteStatus, nil)
+	waits := func(t adminapi.SiteTrouble) bool { return t.Kind == status.TroubleReportWaits }
+	return err == nil && slices.ContainsFunc(all.Troubles, waits)
 }
 
 // idFilterText returns the end of a sentence about the entries that --id selects.
