@@ -19,7 +19,7 @@ func TestAgentWithRealFrontend(t *testing.T) {
 	require.NoError(t, err)
 	topic := c.Topic("news")
 	hook := client.Subscription{Protocol: client.ToHTTP, Endpoint: "http://10.0.0.7/", NotifyStrategy: client.BackoffRetry, NotifyContentFormat: client.FormatSimplified,
-		Push: client.PushSettings{Secret: new("0123456789abcdef"), Rate: new(5), Concurrency: new(2), DeadLetter: new("dead"), Agent: new("plant")}}
+		Push: client.PushSettings{Secret: new("0123456789abcdef"), Rate: new(5), Concurrency: new(1), DeadLetter: new("dead"), Agent: new("plant")}}
 	id, err := topic.Subscribe(ctx, "hook", hook)
 	require.NoError(t, err)
 	_, err = topic.Subscribe(ctx, "queue", client.Subscription{Protocol: client.ToQueue, Endpoint: "dead", Push: client.PushSettings{Agent: new("plant")}})

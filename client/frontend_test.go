@@ -299,7 +299,7 @@ func topicLifecycle(t *testing.T, c *client.Client) {
 
 func subscriptionLifecycle(t *testing.T, topic *client.Topic) {
 	ctx := t.Context()
-	push := client.PushSettings{Secret: new("0123456789abcdef"), Rate: new(5), Concurrency: new(2), Ordered: new(true), Paused: new(true), DeadLetter: new("failed")}
+	push := client.PushSettings{Secret: new("0123456789abcdef"), Rate: new(5), Concurrency: new(1), Ordered: new(true), Paused: new(true), DeadLetter: new("failed")}
 	_, err := topic.Subscribe(ctx, "hook", client.Subscription{Protocol: client.ToHTTP, Endpoint: "http://h/", NotifyStrategy: client.BackoffRetry, NotifyContentFormat: client.FormatCloudEvents, Push: push})
 	require.NoError(t, err)
 	_, err = topic.Publish(ctx, "waits", client.PublishOptions{})

@@ -262,9 +262,9 @@ func (t *Topic) Subscription(ctx context.Context, name string) (*SubscriptionAtt
 }
 
 // SetSubscription changes the fields of s that are not empty, and the fields of s.Push that are not nil. Protocol and Endpoint
-// are ignored; see NewEndpoint. A list replaces the old list. To remove all tags, use ClearFilterTags.
+// must be empty or as stored; see NewEndpoint. A list replaces the old list. To remove all tags, use ClearFilterTags.
 func (t *Topic) SetSubscription(ctx context.Context, name string, s Subscription) error {
-	s.Protocol, s.Endpoint, s.SNS = "", "", SNSSettings{AWSAttributes: s.SNS.AWSAttributes}
+	s.SNS = SNSSettings{AWSAttributes: s.SNS.AWSAttributes}
 	out, err := t.c.storeSettings(ctx, "SetSubscriptionAttributes", t.params(Param{"subscriptionName", name}), s, idempotent)
 	if err != nil {
 		return err

@@ -142,9 +142,8 @@ func (t *Topic) SetMaxMsgSize(ctx context.Context, bytes int) error {
 	return t.c.call(ctx, "SetTopicAttributes", t.params(Param{"maxMsgSize", strconv.Itoa(bytes)}), idempotent, nil)
 }
 
-// SetAttributes changes the fields of s that are not zero, except Filter.
+// SetAttributes changes the fields of s that are not zero. Filter must be zero or as stored.
 func (t *Topic) SetAttributes(ctx context.Context, s TopicSettings) error {
-	s.Filter = 0
 	_, err := t.c.storeSettings(ctx, "SetTopicAttributes", t.params(), s, idempotent)
 	return err
 }

@@ -102,8 +102,8 @@ func TestTopicRequests(t *testing.T) {
 	next = done
 	err = topic.SetSubscription(ctx, "s", client.Subscription{Push: client.PushSettings{Secret: new(""), DeadLetter: new("")}})
 	is("Action=SetSubscriptionAttributes&deadLetterQueueName=&pushSecret=&subscriptionName=s&topicName=news")
-	err = topic.SetSubscription(ctx, "s", client.Subscription{Protocol: client.ToQueue, Endpoint: "not sent", NotifyStrategy: client.ExponentialRetry, FilterTags: []string{"red"}})
-	is("Action=SetSubscriptionAttributes&filterTag.1=red&notifyStrategy=EXPONENTIAL_DECAY_RETRY&subscriptionName=s&topicName=news")
+	err = topic.SetSubscription(ctx, "s", client.Subscription{Protocol: client.ToQueue, Endpoint: "q", NotifyStrategy: client.ExponentialRetry, FilterTags: []string{"red"}})
+	is("Action=SetSubscriptionAttributes&endpoint=q&filterTag.1=red&notifyStrategy=EXPONENTIAL_DECAY_RETRY&protocol=queue&subscriptionName=s&topicName=news")
 	err = topic.ClearFilterTags(ctx, "s")
 	is("Action=ClearSubscriptionFilterTags&subscriptionName=s&topicName=news")
 	err = topic.Unsubscribe(ctx, "s")
@@ -111,7 +111,7 @@ func TestTopicRequests(t *testing.T) {
 	err = topic.SetMaxMsgSize(ctx, 4096)
 	is("Action=SetTopicAttributes&maxMsgSize=4096&topicName=news")
 	err = topic.SetAttributes(ctx, client.TopicSettings{MaxMsgSize: 4096, MsgRetention: 1500 * time.Millisecond, Filter: client.ByKey})
-	is("Action=SetTopicAttributes&maxMsgSize=4096&msgRetentionSeconds=2&topicName=news")
+	is("Action=SetTopicAttributes&filterType=2&maxMsgSize=4096&msgRetentionSeconds=2&topicName=news")
 	err = c.DeleteTopic(ctx, "news")
 	is("Action=DeleteTopic&topicName=news")
 

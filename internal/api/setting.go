@@ -101,6 +101,11 @@ func (t SettingTable) Changeable() SettingTable {
 	return slices.DeleteFunc(slices.Clone(t), func(s Setting) bool { return s.Fixed })
 }
 
+// OnlyFixed returns the rows that are Fixed.
+func (t SettingTable) OnlyFixed() SettingTable {
+	return slices.DeleteFunc(slices.Clone(t), func(s Setting) bool { return !s.Fixed })
+}
+
 // Initial returns the rows that a new resource can have.
 func (t SettingTable) Initial() SettingTable {
 	return slices.DeleteFunc(slices.Clone(t), func(s Setting) bool { return s.Section == EndpointSection })
@@ -154,6 +159,9 @@ func (s *Setting) value() reflect.Value { return reflect.ValueOf(s.Value).Elem()
 
 // IsGiven reports whether the change has the setting.
 func (s *Setting) IsGiven() bool { return s.Given != nil && !s.given().IsNil() }
+
+// Repeats reports whether the change, which must have the setting, gives the attribute of the other row.
+func (s *Setting) Repeats(other *Setting) bool { return s.given().Elem().Equal(other.value()) }
 
 // IsZero reports whether the attribute is 0, false or empty.
 func (s *Setting) IsZero() bool { return s.Value == nil || s.value().IsZero() }

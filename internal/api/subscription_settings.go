@@ -262,8 +262,8 @@ func filterSettings(s *SubscriptionSettings, p *Subscription) SettingTable {
 				{string(FormatJSON), "json"}, {string(FormatSimplified), "simplified"}, {string(FormatCloudEvents), "cloudevents"},
 				{string(FormatSNS), "sns"}, {string(FormatSNSRaw), "sns-raw"}, {string(FormatSCF), "scf"},
 			},
-			Usage: "format of pushes to a URL: json, simplified (only the body) or cloudevents, with which a queue gets the body unchanged; or sns " +
-				"(the envelope of Amazon SNS) or sns-raw, which can later be changed only into each other; " +
+			Usage: "format of pushes to a URL: json, simplified (only the body, as a queue gets it) or cloudevents; " +
+				"or sns (the envelope of Amazon SNS) or sns-raw, which can later be changed only into each other; " +
 				"or, for a function, scf (Tencent's CMQ event)",
 		},
 		{

@@ -108,6 +108,9 @@ func (b *Backend) CreateQueue(ctx context.Context, t Target, settings api.QueueS
 	if err := b.checkKMSKey(ctx, &t, settings.SQS.Stored); err != nil {
 		return 0, err
 	}
+	if err := b.checkQueueEffects(ctx, &t, &settings); err != nil {
+		return 0, err
+	}
 	settings.KeepDeduplication(t.name, true)
 	return b.unguardedFor(&t).CreateQueue(t.caller.withActor(ctx), t.owner, t.name, settings)
 }
@@ -168,6 +171,9 @@ func (b *Backend) SetQueueAttributes(ctx context.Context, t Target, settings api
 		return nil, err
 	}
 	if err := b.checkKMSKey(ctx, &t, settings.SQS.Stored); err != nil {
+		return nil, err
+	}
+	if err := b.checkQueueEffects(ctx, &t, &settings); err != nil {
 		return nil, err
 	}
 	settings.KeepDeduplication(t.name, false)
@@ -317,6 +323,9 @@ func (b *Backend) SetTopicAttributes(ctx context.Context, t Target, settings api
 	if err := b.checkKMSKey(ctx, &t, settings.SNS.Stored); err != nil {
 		return err
 	}
+	if err := b.checkSameFilter(ctx, &t, &settings); err != nil {
+		return err
+	}
 	return b.changeTags(ctx, &t, settings.SNS.Tags, func(tags *api.MapChange) error {
 		settings.SNS.Tags = tags
 		return b.unguardedFor(&t).SetTopicAttributes(t.caller.withActor(ctx), t.owner, t.name, settings)
@@ -373,6 +382,9 @@ func (b *Backend) Subscribe(ctx context.Context, t Target, settings api.Subscrip
 			return 0, api.ErrEndpointFormat
 		}
 	}
+	if err := b.checkNewSubscriptionEffects(ctx, &t, &settings); err != nil {
+		return 0, err
+	}
 	settings.Endpoint = t.storedEndpoint(settings.Endpoint)
 	if settings.ReplayFrom != nil {
 		return b.subscribeFrom(ctx, &t, settings)
@@ -420,6 +432,9 @@ func (b *Backend) SetSubscriptionAttributes(ctx context.Context, t Target, setti
 	}
 	settings.Endpoint = t.storedEndpoint(settings.Endpoint)
 	if err := b.checkChangeDuringReplay(ctx, &t, &settings); err != nil {
+		return err
+	}
+	if err := b.checkSubscriptionEffects(ctx, &t, &settings); err != nil {
 		return err
 	}
 	for attempt := 1; ; attempt++ {

@@ -19,6 +19,9 @@ type Caller struct {
 	RemoteAddr netip.AddrPort  // the client's address, also behind a trusted proxy; the zero value if unknown
 	Plaintext  bool            // the client is not known to use TLS
 
+	// Interactive is set if a person has chosen each value of the request; see api.Ineffective.Tolerated.
+	Interactive bool
+
 	RequestID uint64       // 0 if the request has no id
 	Audit     *AuditBuffer // records the caller's allowed and refused requests; nil disables auditing
 

@@ -159,6 +159,8 @@ func (b *Backend) addEnvelope(ctx context.Context, t Target, s *api.Subscription
 		s.SNS.Confirmation.Authenticated = table.Find("authenticateOnUnsubscribe").IsOn()
 	case state.IsGiven() && state.GivenText() != api.ConfirmationNames[api.Confirmed]:
 		return state.Refusal("only a URL or a mail address confirms its subscription")
+	case table.Find("authenticateOnUnsubscribe").IsOn():
+		return table.Find("authenticateOnUnsubscribe").Refusal("only a URL or a mail address confirms its subscription")
 	case protocol == api.ProtocolQueue:
 		stored := map[string]string{"Endpoint": s.SNS.Identity.QueueARN(*s.Endpoint)}
 		if s.SNS.Stored != nil {

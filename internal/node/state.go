@@ -51,6 +51,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		out.Nodes = append(out.Nodes, other)
 	}
 	out.OpenTrustRules = openTrustRules(table)
+	out.Ineffective = ineffectiveSettings(table)
 	out.Replicas = table.ReplicationFactor()
 	for id := api.NodeID(1); id < table.NextNode() && !out.Shrunk; id++ {
 		out.Shrunk = table.StateOf(id).Removed

@@ -57,7 +57,7 @@ func TestApplyChecksTheWholeFileFirst(t *testing.T) {
 		{subscription("queue: spare, dead-letter: tx"), "", "because it is transactional"},
 		{subscription("queue: spare, tag: [a, b, c, d, e, f]"), "", "at most 5 tags"},
 		{subscription("queue: spare, tag: seventeen-letters"), "", "up to 16 characters"},
-		{subscription("queue: spare, key: order*"), "", "key order* is refused"},
+		{"topics: {keyed: {filter: keys, subscriptions: {s: {queue: spare, key: order*}}}}", "", "key order* is refused"},
 		{subscription("queue: spare, agent: north"), "", "agent applies only to http and function"},
 		{subscription("http: example.com"), "", "a URL must be http://HOST/PATH"},
 		{subscription("http: 'http://forbidden/'"), "", "the server is not allowed to deliver to this address"},
@@ -125,8 +125,6 @@ func TestApplyAndDiffWarn(t *testing.T) {
 	endpoint := newHTTPServer(t)
 	mustRun(t, endpoint, "apply", "-f", fileWith(t, clusterWithDeadLetters+"  routes: {filter: keys}\n"))
 	for _, row := range []struct{ file, flags, want string }{
-		{"topics: {fresh: {subscriptions: {a: {queue: spare, key: order.*}}}}", "", "key is ignored, and the subscription gets every message"},
-		{"topics: {routes: {subscriptions: {b: {queue: spare, key: a, tag: x}}}}", "", "the topic filters by keys: tag is ignored"},
 		{"topics: {news: {subscriptions: {desk: {queue: spare, tag: 'a, b'}}}}", "", `"a, b" is one tag that contains a comma; to give several, write a list: tag: [a, b]`},
 		{"topics: {news: {subscriptions: {c: {queue: spare, filter-header: 'a=1,b=2'}}}}", "", "is one filter-header"},
 		{"topics: {news: {subscriptions: {d: {queue: nosuch}}}}", "", "there is no queue nosuch"},

@@ -80,7 +80,7 @@ func TestExportHasNoCredentialsOrHiddenNames(t *testing.T) {
 		root := newKey("root")
 		for _, line := range []string{
 			"queue create payroll", "queue create open --dead-letter payroll --max-receives 3", "topic create news",
-			"subscription create news forward --queue payroll --dead-letter payroll",
+			"subscription create news forward --queue payroll-in --dead-letter payroll",
 			"subscription create news web -o json --agent plant --http http://shop:marker@127.0.0.1:1/?token=marker --push-secret marker-0123456789",
 		} {
 			assert.NotContains(t, must(line+root), "marker")

@@ -34,16 +34,23 @@ func TestEveryQueueSettingReachesTheServer(t *testing.T) {
 			require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "show", queue))+" ", row, queue)
 		}
 
-		transactional := fmt.Sprint("--transactional=", n.Section == api.TransactionSection)
-		mustRun(t, url, "queue", "create", "created-"+n.Flag, transactional, "--"+n.Flag, written)
+		// The feature that the setting tunes is on.
+		key, value := "transactional", fmt.Sprint(n.Section == api.TransactionSection)
+		needs := map[string]string{"maxDedupIds": "dedup-window", "maxRetryDelaySeconds": "retry-delay"}
+		if needs[n.Name] != "" {
+			key, value = needs[n.Name], "1s"
+		}
+		feature := "--" + key + "=" + value
+		mustRun(t, url, "queue", "create", "created-"+n.Flag, feature, "--"+n.Flag, written)
 		showsValue("created-" + n.Flag)
 		require.Contains(t, mustRun(t, url, "export"), fmt.Sprintf(" %s: %s\n", n.Flag, written))
 
-		mustRun(t, url, "queue", "create", "set-"+n.Flag, transactional)
+		mustRun(t, url, "queue", "create", "set-"+n.Flag, feature)
 		mustRun(t, url, "queue", "set", "set-"+n.Flag, "--"+n.Flag, written)
 		showsValue("set-" + n.Flag)
 
-		mustRun(t, url, "apply", "-f", fileWith(t, fmt.Sprintf("queues:\n  applied-%s: {%[1]s: %s, transactional: %t}\n", n.Flag, written, n.Section == api.TransactionSection)))
+		file := fmt.Sprintf("queues:\n  applied-%s: {%[1]s: %s, %s: %s}\n", n.Flag, written, key, value)
+		mustRun(t, url, "apply", "-f", fileWith(t, file))
 		showsValue("applied-" + n.Flag)
 	}
 }

@@ -58,19 +58,6 @@ func TestMessagesAboutFIFONames(t *testing.T) {
 	require.Contains(t, stderrOf(t, server, "subscription", "create", "t.fifo", "s", "--queue", "q.fifo"), "cmq queue create q.fifo --fifo")
 }
 
-func TestIgnoredKeyBesideAnotherFilter(t *testing.T) {
-	server := newHTTPServer(t)
-	mustRun(t, server, "topic", "create", "t")
-	for _, warnings := range []string{
-		stderrOf(t, server, "subscription", "create", "t", "a", "--queue", "q", "--key", "k", "--filter-policy", `{"a":[1]}`),
-		stderrOf(t, server, "subscription", "create", "t", "b", "--queue", "q", "--key", "k", "--filter-header", "h"),
-		stderrOf(t, server, "apply", "-f", fileWith(t, "topics: {t: {subscriptions: {a: {queue: q, key: k}, c: {queue: q, key: k, filter-header: h}}}}")),
-	} {
-		require.Contains(t, warnings, "key is ignored")
-		require.NotContains(t, warnings, "every message")
-	}
-}
-
 // newServerWithSNSSubscriptions has the topic t, with the subscriptions "forward" to the missing queue q, and "letters" to a mail address.
 func newServerWithSNSSubscriptions(t *testing.T) string {
 	backend := frontendtest.New(t, clock.Real())
@@ -106,7 +93,7 @@ func TestWarningsAboutTheMissingQueueOfAnSNSSubscription(t *testing.T) {
 func TestFormatOfTheQueueOfAnSNSSubscription(t *testing.T) {
 	server := newServerWithSNSSubscriptions(t)
 	requireFailure(t, server, "if an SNS client has created it", "apply", "-f", fileWith(t, "topics: {t: {subscriptions: {forward: {queue: q, format: json}}}}"))
-	require.Contains(t, stderrOf(t, server, "subscription", "set", "t", "forward", "--format", "json"), "keeps the format sns")
+	requireFailure(t, server, "keeps a format of SNS", "subscription", "set", "t", "forward", "--format", "simplified")
 }
 
 func TestFormatOfAnSNSMailSubscriptionCannotBeChanged(t *testing.T) {

@@ -115,13 +115,13 @@ func TestSubscriptionSettings(t *testing.T) {
 	mustRun(t, url, "queue", "create", "failed")
 	mustRun(t, url, "topic", "create", "news")
 	mustRun(t, url, "subscription", "create", "news", "hook", "--http", "https://example.com/hook", "--strategy", "backoff", "--format", "cloudevents",
-		"--push-secret", "0123456789abcdef", "--rate", "20", "--concurrency", "4", "--ordered", "--dead-letter", "failed")
+		"--push-secret", "0123456789abcdef", "--rate", "20", "--concurrency", "1", "--ordered", "--dead-letter", "failed")
 	mustRun(t, url, "subscription", "create", "news", "web", "--http", "http://example.com")
 	require.Contains(t, collapseSpaces(mustRun(t, url, "subscription", "list", "news")),
 		"hook http https://example.com/hook subsc-00000003 0 0 no 0 0 0 web http http://example.com subsc-00000004")
 	require.Contains(t, collapseSpaces(mustRun(t, url, "subscription", "show", "news", "hook")),
 		"topic news name hook protocol http endpoint https://example.com/hook tags keys undelivered 0 "+
-			"strategy backoff format cloudevents signed yes rate 20 per second concurrency 4 ordered yes dead-letter queue failed created 2")
+			"strategy backoff format cloudevents signed yes rate 20 per second concurrency 1 ordered yes dead-letter queue failed created 2")
 	require.NotContains(t, mustRun(t, url, "subscription", "show", "news", "hook", "-o", "json"), "0123456789abcdef")
 
 	require.Equal(t, "paused hook", collapseSpaces(mustRun(t, url, "subscription", "pause", "news", "hook")))
@@ -234,15 +234,12 @@ func TestSuspiciousSubscriptionWarns(t *testing.T) {
 	mustRun(t, url, "topic", "create", "tags")
 	mustRun(t, url, "topic", "create", "keys", "--filter", "keys")
 	for line, want := range map[string]string{
-		"create tags a --queue q":                 "",
-		"create tags b --queue q --tag x":         "",
-		"create tags c --queue q --key a.b":       "the topic tags filters by tags: --key is ignored, and the subscription gets every message",
-		"create tags d --queue q --key a --tag x": "--key is ignored",
-		"create keys e --queue q --key a.b":       "",
-		"create keys g --queue q --key a --tag x": "--tag is ignored",
-		"create tags h --queue nosuch":            "there is no queue nosuch yet",
-		"create tags i --http http://10.0.0.1/":   "",
-		"create tags j --queue q --tag x,y":       "\"x,y\" is one tag that contains a comma; to give several, repeat --tag",
+		"create tags a --queue q":               "",
+		"create tags b --queue q --tag x":       "",
+		"create keys e --queue q --key a.b":     "",
+		"create tags h --queue nosuch":          "there is no queue nosuch yet",
+		"create tags i --http http://10.0.0.1/": "",
+		"create tags j --queue q --tag x,y":     "\"x,y\" is one tag that contains a comma; to give several, repeat --tag",
 	} {
 		code, out, errs := call(t, url, "", append([]string{"subscription"}, strings.Fields(line)...)...)
 		require.Equal(t, exit.OK, code, "%s: %s", line, errs)
@@ -252,9 +249,6 @@ func TestSuspiciousSubscriptionWarns(t *testing.T) {
 	}
 	_, _, errs := call(t, url, "", "subscription", "create", "keys", "k", "--queue", "q", "--key", "a,b")
 	require.Contains(t, errs, "\"a,b\" is one key that contains a comma; to give several, repeat --key")
-	code, _, errs := call(t, url, "", "subscription", "set", "tags", "a", "--key", "a.b")
-	require.Equal(t, exit.OK, code)
-	require.Contains(t, errs, "--key is ignored")
 }
 
 func TestPacingIsSetShownExportedAndApplied(t *testing.T) {

@@ -86,7 +86,7 @@ func tagTopicLifecycle(c *client, name string) {
 		c.t.Errorf("subscriptionId is %q", id)
 	}
 	c.refused(6030, noMatch, "PublishMessage", topic, "msgBody=x", "routingKey=red")
-	c.subscribe(name, "all", all, c.list("bindingKey", "no.effect")...)
+	c.subscribe(name, "all", all)
 
 	for _, body := range []string{"hello world & =+%", "@all 你好 😀"} {
 		if a := c.ok("PublishMessage", append(c.list("msgTag", "blue", "@at"), topic, "msgBody="+body, "routingKey=")...); a.MsgID == "" {

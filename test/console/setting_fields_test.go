@@ -113,3 +113,14 @@ func TestSlowedSubscriptionNamesTheSettingThatEndsIt(t *testing.T) {
 	require.Equal(t, new(client.FixedPacing), at.Push.Pacing)
 	require.NotContains(t, s.page(page), why)
 }
+
+// The APIs accept the strategy, because Tencent's clients send it without being asked.
+func TestFormRefusesValuesWithoutEffect(t *testing.T) {
+	s := open(t).signInWithBothKeys()
+	s.postAccepted("topics", "name", "t")
+	for name, value := range map[string]string{"rateLimit": "5", "notifyStrategy": "BACKOFF_RETRY"} {
+		form := []string{"subscription", "s", "protocol", "queue", "endpoint", "q", name, value}
+		page := s.postRefused("topic/t/subscribe", form...)
+		require.Contains(t, page, "would have no effect")
+	}
+}

@@ -261,8 +261,9 @@ func (g *generator) createTopic() {
 func (g *generator) subscribe() {
 	g.names++
 	topic, queue, hook := g.oneOf(g.topics...), g.oneOf(g.queues...), fmt.Sprint(g.hook, g.names)
+	secure := strings.Replace(hook, "http:", "https:", 1)
 	if g.random.IntN(3) > 0 {
-		to := strings.Fields(g.oneOf("queue "+queue, "http "+hook, "http "+hook, "function "+hook))
+		to := strings.Fields(g.oneOf("queue "+queue, "http "+hook, "http "+secure, "function "+hook))
 		g.cmqRequest("subscription", "Subscribe", "CreateCmqSubscribe", "topicName="+topic, fmt.Sprint("subscriptionName=s", g.names), "protocol="+to[0], "endpoint="+to[1])
 		return
 	}

@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -113,6 +114,34 @@ func withoutClusterState(value any) any {
 	return value
 }
 
+// withoutIneffective removes the values that the APIs accept although they have no effect, and that an export omits.
+func withoutIneffective(value any) any {
+	switch v := value.(type) {
+	case map[string]any:
+		protocol := cmp.Or(v["protocol"], v["Protocol"])
+		isTransactional := cmp.Or(v["transaction"], v["Transaction"]) == true || v["transaction"] == 1.0
+		maps.DeleteFunc(v, func(name string, member any) bool {
+			withoutIneffective(member)
+			switch strings.ToLower(name) {
+			case "notifystrategy":
+				return protocol == "queue"
+			case "notifycontentformat":
+				return protocol == "function" && (member == "JSON" || member == "SIMPLIFIED")
+			case "queuedelay":
+				return strings.HasPrefix(fmt.Sprint(v["notifyContentFormat"]), "SNS")
+			case "firstqueryinterval", "maxquerycount", "transactionpolicy":
+				return !isTransactional
+			}
+			return false
+		})
+	case []any:
+		for _, item := range v {
+			withoutIneffective(item)
+		}
+	}
+	return value
+}
+
 // readBack returns what each protocol says about each queue, topic and subscription. The keys begin with the protocol and the kind.
 func (r *snsRig) readBack() map[string]any {
 	all, ctx, sdk, cmq := make(map[string]any), r.t.Context(), r.sdk(), r.cmq()
@@ -122,7 +151,7 @@ func (r *snsRig) readBack() map[string]any {
 			text = string(api.Payload(response))
 		}
 		require.NotContains(r.t, text, `"Error"`, key)
-		all[key] = withoutClusterState(parse[any](r.t, text))
+		all[key] = withoutIneffective(withoutClusterState(parse[any](r.t, text)))
 	}
 	queueList, err := connection.AllQueues(ctx, sdk, "")
 	require.NoError(r.t, err)

@@ -99,21 +99,21 @@ func TestHTTPPushSettings(t *testing.T) {
 		r.setEpoch()
 		r.ok("CreateQueue", "queueName=Failed")
 		r.ok("CreateTopic", "topicName=news")
-		hook := r.endpoint(http.NotFound)
+		hook := strings.Replace(r.endpoint(http.NotFound), "http:", "https:", 1) // for ca; nothing is pushed
 		plain := `{"code":0,"message":"","requestId":"1","topicOwner":"1","msgCount":0,"protocol":"http","protocal":"http","endpoint":"` + hook + `","notifyStrategy":"EXPONENTIAL_DECAY_RETRY","notifyContentFormat":"JSON","createTime":1700000000,"lastModifyTime":1700000000,"filterTag":[],"filterTags":[],"bindingKey":[],"bindindKey":[]`
 		get := func(name string) string {
 			return r.do("GetSubscriptionAttributes", "topicName=news", "subscriptionName="+name)
 		}
 		r.ok("Subscribe", "topicName=news", "subscriptionName=plain", "protocol=http", "endpoint="+hook, "pushSecret=", "rateLimit=0", "concurrency=0", "ordered=false", "paused=0", "deadLetterQueueName=", "ca=", "agent=")
 		r.want(get("plain"), plain+"}")
-		r.ok("Subscribe", "topicName=news", "subscriptionName=full", "protocol=http", "endpoint="+hook, "pushSecret=0123456789abcdef", "rateLimit=25", "concurrency=8", "ordered=true", "paused=1",
+		r.ok("Subscribe", "topicName=news", "subscriptionName=full", "protocol=http", "endpoint="+hook, "pushSecret=0123456789abcdef", "rateLimit=25", "concurrency=1", "ordered=true", "paused=1",
 			"deadLetterQueueName=failed", "ca="+testCA, "agent=east-1")
-		full := plain + `,"pushSigned":true,"rateLimit":25,"concurrency":8,"ordered":true,"paused":true,"deadLetterQueueName":"Failed","ca":` + strconv.Quote(testCA) + `,"agent":"east-1","agents":0}`
+		full := plain + `,"pushSigned":true,"rateLimit":25,"concurrency":1,"ordered":true,"paused":true,"deadLetterQueueName":"Failed","ca":` + strconv.Quote(testCA) + `,"agent":"east-1","agents":0}`
 		r.want(get("full"), full)
 		r.ok("SetSubscriptionAttributes", "topicName=news", "subscriptionName=full", "notifyContentFormat=")
 		r.want(get("full"), full)
 		r.ok("SetSubscriptionAttributes", "topicName=news", "subscriptionName=full", "paused=false", "deadLetterQueueName=", "ca=")
-		r.want(get("full"), plain+`,"pushSigned":true,"rateLimit":25,"concurrency":8,"ordered":true,"agent":"east-1","agents":0}`)
+		r.want(get("full"), plain+`,"pushSigned":true,"rateLimit":25,"concurrency":1,"ordered":true,"agent":"east-1","agents":0}`)
 		r.ok("SetSubscriptionAttributes", "topicName=news", "subscriptionName=full", "pushSecret=", "rateLimit=0", "concurrency=0", "ordered=0", "agent=")
 		r.want(get("full"), plain+"}")
 	})

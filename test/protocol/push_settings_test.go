@@ -78,7 +78,7 @@ func TestInvalidPushSettingsAreRefused(t *testing.T) {
 		}
 		require.Contains(t, cmq.do("Subscribe", "topicName=t", "subscriptionName=new", "protocol=http",
 			"endpoint=https://a.test/", "newEndpoint=https://b.test/"), "changes an existing subscription")
-		require.Contains(t, set("plain endpoint=https://ignored.test/"), `"code":0`)
+		require.Contains(t, set("plain endpoint=https://other.test/"), "give newEndpoint")
 		require.Equal(t, before, r.export())
 
 		for _, change := range []string{

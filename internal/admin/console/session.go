@@ -197,6 +197,7 @@ func (v *pageRequest) authenticateSessions() {
 	if key := cmp.Or(v.sessionKey(accountCookie), v.substituteKey()); key != nil && key.Owner != api.Operators {
 		if who, _, refusal := v.authenticate(key.ID, key.Secret); refusal == nil {
 			v.caller = &frontend.Caller{Principal: who, RemoteAddr: v.client(), Plaintext: !v.provenTLS(), RequestID: v.requestID, Audit: v.config.Notes}
+			v.caller.Interactive = true
 			v.Account, v.Key, v.Root = who.Account(), who.KeyID(), who.Root()
 			v.accountKey, v.User, v.Manages = key, who.User(), v.isAdministrator(who.User())
 		}

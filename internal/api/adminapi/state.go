@@ -83,6 +83,8 @@ type State struct {
 
 	OpenTrustRules []string `json:"openTrustRules,omitempty"` // ids of the enabled rules with TrustRule.Open
 
+	Ineffective IneffectiveSettings `json:"ineffective,omitzero"` // absent if there are none
+
 	LastBackup LastBackup `json:"lastBackup,omitzero"` // absent if the cluster knows of none
 
 	LostSets []LostSet `json:"lostSets,omitempty"` // ascending

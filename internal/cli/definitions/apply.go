@@ -42,7 +42,7 @@ func (p *Plan) Print(ctx context.Context) error {
 	if err := p.countMessages(ctx); err != nil {
 		return err
 	}
-	for _, s := range p.steps() {
+	for _, s := range append(p.steps(), p.kept...) {
 		err := error(nil)
 		if p.config.JSON {
 			view := s.view(false, s.blocker)
@@ -93,11 +93,15 @@ func (p *Plan) Deletions(ctx context.Context) (lines []string, err error) {
 	return lines, nil
 }
 
-// Empty reports whether the cluster already is as the files describe it.
+// Empty reports whether the plan changes nothing.
 func (p *Plan) Empty() bool { return len(p.steps()) == 0 }
+
+// Differs reports whether the cluster differs from the files. That includes the values that the plan keeps.
+func (p *Plan) Differs() bool { return !p.Empty() || len(p.kept) > 0 }
 
 // Apply runs the steps stage by stage, and reports the result of each step.
 func (p *Plan) Apply(ctx context.Context) error {
+	p.reportKept()
 	all := p.steps()
 	done, refused := 0, 0
 	for _, stage := range p.stages {

@@ -34,6 +34,9 @@ type definition struct {
 	// reported only if the dry run does not succeed.
 	outOfRange []string
 
+	lines map[string]string // the position of each key that the file gives
+	unset []string          // see unsetKey
+
 	ignoredPause *bool // the file's value of paused, if it has no effect; see pausedAtExport
 }
 

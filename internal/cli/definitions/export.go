@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -36,7 +37,7 @@ func (all *Set) WriteYAML(w io.Writer) error {
 func definitionsNode(all *Set, withPauses bool) *yaml.Node {
 	queues, topics, model := newMapping(), newMapping(), newDeadLetterModel(all)
 	for _, q := range sortedByName(all.queues) {
-		addMapping(queues, q.name, settingsNode(q.exported(model), withPauses))
+		addMapping(queues, q.name, settingsNode(q.exported(model.breaksPublishedRules(q.name)), withPauses))
 	}
 	for _, t := range sortedByName(all.topics) {
 		topic, subscriptions := settingsNode(t.exported(), withPauses), newMapping()
@@ -59,62 +60,68 @@ func definitionsNode(all *Set, withPauses bool) *yaml.Node {
 	return doc
 }
 
-// exported returns the settings for a file, with aws-rules if CMQ's API cannot create the queue without that.
-func (q *queueDefinition) exported(model *deadLetterModel) []settings.Item {
-	complete := *q
-	complete.settings.AWSRules = new(settings.HasAWSName(q.name) || settings.DerefOrZero(q.settings.VisibilityTimeout) == 0 || model.breaksPublishedRules(q.name))
-	keyed := settings.DerefOrZero(q.settings.FIFO) || settings.DerefOrZero(q.settings.DedupWindow) > 0 ||
-		settings.DerefOrZero(q.settings.MaxInFlightPerGroup) > 0
-	if !keyed { // the shards of a standard queue are placement, and a cluster without a link would refuse them
+// exported returns the settings for a file. breaksRules says that CMQ's API refuses the queue's dead-letter policy.
+func (q *queueDefinition) exported(breaksRules bool) []settings.Item {
+	complete, stored := *q, settings.StoredQueue(&q.settings)
+	complete.settings.AWSRules = awsRulesIf(settings.HasAWSName(q.name) || stored.VisibilityTimeout == 0 || breaksRules)
+	complete.settings.Site = cmp.Or(q.settings.Site, client.SiteAsync)
+	if !stored.Keyed() { // the shards of a standard queue are placement, and a cluster without a link would refuse them
 		complete.settings.Shards = nil
 	}
-	return complete.list()
+	list := slices.DeleteFunc(complete.list(), func(s settings.Item) bool {
+		return s.Key == "awaited-dead-letter" && s.Empty // the value of dead-letter covers it
+	})
+	return withUnset(list, stored.Ineffective(), "rewind")
 }
 
-// exported is like queueDefinition.exported. It omits the settings of FIFO topics for a standard topic. It also
-// omits a rewind window that is off, because applying that would delete the messages of a window that was added later.
+// awsRulesIf returns the setting aws-rules, which is not stored, and so is written only where it is needed.
+func awsRulesIf(isNeeded bool) *bool {
+	if isNeeded {
+		return new(true)
+	}
+	return nil
+}
+
+// exported is like queueDefinition.exported. It omits the settings of FIFO topics for a standard topic.
 func (t *topicDefinition) exported() []settings.Item {
 	if t.shared {
 		return []settings.Item{{Key: "shared", Value: true}}
 	}
 	complete := *t
-	complete.settings.AWSRules = new(settings.HasAWSName(t.name))
-	return slices.DeleteFunc(complete.list(), func(s settings.Item) bool {
-		return (s.Row.Section == api.GroupSection && !*t.settings.FIFO) || (s.Key == "rewind" && s.Empty)
+	complete.settings.AWSRules = awsRulesIf(settings.HasAWSName(t.name))
+	complete.settings.Site = cmp.Or(t.settings.Site, client.SiteAsync)
+	list := slices.DeleteFunc(complete.list(), func(s settings.Item) bool {
+		return s.Row.Section == api.GroupSection && !s.Row.Fixed && !settings.DerefOrZero(t.settings.FIFO)
 	})
+	return withUnset(list, nil, "")
 }
 
-// exported returns the settings for a file. It omits those that are not in use and would have no effect, given the topic's filter type and
-// the subscription's protocol.
+// exported returns the settings for a file. It omits those that no change can give an effect, because the topic's
+// filter type, the protocol or a format of SNS excludes them.
 func (d *subscriptionDefinition) exported(t *topicDefinition) []settings.Item {
 	toQueue, toURL := d.settings.Protocol == client.ToQueue, api.Protocol(d.settings.Protocol).SupportsAgents()
-	return slices.DeleteFunc(d.list(), func(s settings.Item) bool {
+	list := slices.DeleteFunc(d.list(), func(s settings.Item) bool {
 		switch s.Key {
 		case "tag":
-			return s.Empty && t.settings.Filter == client.ByKey
+			return t.filter() == api.FilterKeys
 		case "key":
-			return s.Empty && t.settings.Filter == client.ByTags
-		case "filter-policy-scope":
-			return settings.DerefOrZero(d.settings.FilterPolicy) == "" && d.settings.FilterPolicyScope != client.ScopeBody
+			return t.filter() == api.FilterTags
 		case "format":
-			return toQueue && !d.ofSNS()
-		case "fifo", "max-in-flight-per-group", "confirmation":
+			return !toURL && !d.ofSNS()
+		case "strategy", "rate", "concurrency", "ordered", "pacing", "fifo", "max-in-flight-per-group", "confirmation":
 			return toQueue
-		case "awaited-dead-letter":
-			return s.Empty
-		case "push-headers": // applying an empty list would delete secrets that were added later
+		case "awaited-dead-letter", "authenticate-on-unsubscribe": // dead-letter covers one, and the other is fixed
 			return s.Empty
 		case "queue-delay":
-			return s.Empty && (!toQueue || d.ofSNS())
-		case "standard-webhooks":
-			return s.Empty && (!toURL || d.ofSNS())
-		case "pacing":
-			return s.Empty && toQueue
-		case "agent", "ca":
-			return s.Empty && !toURL
+			return !toQueue || d.ofSNS()
+		case "push-headers", "standard-webhooks", "agent":
+			return !toURL || d.ofSNS()
+		case "signed", "ca":
+			return !toURL
 		}
-		return s.Key == "signed" && !toURL
+		return s.Row != nil && s.Row.Section == api.MetadataSection && !d.ofSNS()
 	})
+	return withUnset(list, d.ineffective(t), "")
 }
 
 func newMapping() *yaml.Node { return &yaml.Node{Kind: yaml.MappingNode} }
@@ -133,9 +140,7 @@ func settingsNode(all []settings.Item, withPauses bool) *yaml.Node {
 			}
 			continue
 		}
-		if !s.Empty || s.Row.Section != api.MetadataSection {
-			addMapping(n, s.Key, valueNode(s.Value))
-		}
+		addMapping(n, s.Key, valueNode(s.Value))
 	}
 	return n
 }

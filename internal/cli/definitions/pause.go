@@ -34,7 +34,7 @@ func (p *Plan) warnOfIgnoredPauses(want, current *Set) {
 	for _, t := range sortedByName(want.topics) {
 		topic := cmp.Or(current.topics[api.FoldName(t.name)], new(topicDefinition))
 		for _, d := range sortedByName(t.subscriptions) {
-			old := cmp.Or(topic.subscriptions[api.FoldName(d.name)], topic.subscribedBySNS(d), new(subscriptionDefinition))
+			old := cmp.Or(topic.counterpart(d), new(subscriptionDefinition))
 			p.warnOfIgnoredPause(&d.definition, "subscription "+t.name+" "+d.name, settings.DerefOrZero(old.settings.Push.Paused))
 		}
 	}

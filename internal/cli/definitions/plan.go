@@ -63,7 +63,7 @@ func (s *planStep) String() string { return s.line(s.verb) }
 
 func (s *planStep) line(verb string) string {
 	text := verb + " " + s.subject()
-	if s.verb == "change" { // for a new object, the settings can be read in the file
+	if s.verb == "change" || s.verb == "keep" { // for a new object, the settings can be read in the file
 		var parts []string
 		for _, d := range s.changes {
 			parts = append(parts, d.String())
@@ -104,6 +104,7 @@ type Plan struct {
 	config         Config
 	stages         [][]*planStep
 	lateStages     [3][]*planStep // see postpone
+	kept           []*planStep    // differences that are shown, and never run; see unsetKey
 	skippedSecrets int            // the number of push secrets in the files that are not set, because the subscriptions already have secrets
 	skippedHeaders int            // likewise for the hidden values of push headers
 	warnings       []string
@@ -132,6 +133,7 @@ func NewPlan(ctx context.Context, want *Set, config Config) (*Plan, error) {
 		return nil, err
 	}
 	p.compare(want, current)
+	p.findKept(want, current)
 	if p.dependsOnOthers() {
 		if err := current.fetchRemaining(ctx, config.Reader); err != nil {
 			return nil, err
@@ -218,7 +220,7 @@ func (p *Plan) queue(q *queueDefinition, want, current *Set) *planStep {
 	}
 	s := &planStep{verb: "create", kind: "queue", def: &q.definition, awsRules: settings.DerefOrZero(rules)}
 	old := current.queues[api.FoldName(q.name)]
-	s.blocker = checkQueueDurations(&change, old)
+	s.blocker = cmp.Or(checkQueueDurations(&change, old), change.checkEffects(old))
 	if old != nil {
 		change.settings.Site = siteChange(change.settings.Site, old.settings.Site)
 		if defaults := api.DefaultQueueAttributes().Transaction; old.settings.FirstQuery == nil { // the service does not report the defaults
@@ -414,21 +416,18 @@ func (p *Plan) topic(t, old *topicDefinition) *planStep {
 func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic *topicDefinition, want, current *Set) *planStep {
 	var old *subscriptionDefinition
 	if topic != nil {
-		old = cmp.Or(topic.subscriptions[api.FoldName(d.name)], topic.subscribedBySNS(d))
+		old = topic.counterpart(d)
 	}
 	change := *d
 	if d.settings.Protocol == client.ToQueue {
 		change.settings.Endpoint = canonicalQueueName(d.settings.Endpoint, current, want)
-		if !d.ofSNS() && (old == nil || !old.ofSNS()) {
-			change.settings.NotifyContentFormat = "" // the server does not store it
-		}
 	}
 	if dead := d.settings.Push.DeadLetter; dead != nil {
 		name := canonicalQueueName(*dead, current, want)
 		change.settings.Push.DeadLetter = &name
 	}
 	s := &planStep{verb: "create", kind: "subscription", def: &d.definition, topic: t.name, awsRules: d.ofSNS() || old != nil && old.ofSNS()}
-	p.warnOfSubscription(s, t, topic, d, old, want, current)
+	p.warnOfSubscription(s, t, d, old, want, current)
 	signed := old != nil && *old.signed
 	if d.signed != nil && *d.signed && !signed && d.settings.Push.Secret == nil {
 		s.blocker = "the file says signed: true, but has no secret to sign with; add push-secret: TEXT, or remove signed: true"
@@ -437,6 +436,7 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 		s.blocker = "a FIFO topic delivers only to queues"
 	}
 	if old == nil {
+		s.blocker = cmp.Or(s.blocker, d.checkEffects(cmp.Or(topic, t), nil))
 		byKey := t.settings.Filter == client.ByKey || topic != nil && topic.settings.Filter == client.ByKey
 		if byKey && len(d.settings.BindingKeys) == 0 {
 			s.blocker = "its topic filters by keys, so it needs a key; key: '#' matches every message"
@@ -462,6 +462,7 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 	if !overwrite {
 		p.keepHiddenHeaders(&change.settings.Push, old.settings.Push.Headers)
 	}
+	s.blocker = cmp.Or(s.blocker, change.checkEffects(topic, old))
 	compareAwaitedQueue(&change.settings.Push, &old.settings.Push)
 	change.settings.SNS = client.SNSSettings{AWSAttributes: d.settings.SNS.AWSAttributes} // the others apply only to the creation
 	before := *old
@@ -490,7 +491,7 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 	case change.ofSNS() != old.ofSNS():
 		s.blocker = "a subscription has the format sns or sns-raw if an SNS client has created it, or if it was created with that format; it cannot get or lose it later"
 	}
-	if keys := change.settings.BindingKeys; keys != nil && len(keys) == 0 {
+	if keys := change.settings.BindingKeys; keys != nil && len(keys) == 0 && topic.filter() == api.FilterKeys {
 		s.blocker = "binding keys can be replaced, but not removed"
 	}
 	s.changes = differences(change.list(), before.list())
@@ -502,6 +503,11 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 		return setSubscription(ctx, c.Topic(t.name), old.name, change.settings)
 	}
 	return s
+}
+
+// counterpart returns the topic's subscription that the subscription d of a file describes, or nil.
+func (t *topicDefinition) counterpart(d *subscriptionDefinition) *subscriptionDefinition {
+	return cmp.Or(t.subscriptions[api.FoldName(d.name)], t.subscribedBySNS(d))
 }
 
 // subscribedBySNS returns the topic's subscription that SNS clients take for d, or nil. They know a subscription by its endpoint, and each
@@ -556,13 +562,16 @@ func (p *Plan) compareSecret(d *subscriptionDefinition, signed, overwrite bool) 
 	d.signed = nil
 }
 
-// setSubscription changes a subscription's settings. An empty, non-nil list of tags removes the existing tags.
+// setSubscription changes a subscription's settings. An empty, non-nil list of tags or keys removes them.
 func setSubscription(ctx context.Context, t *client.Topic, name string, s client.Subscription) error {
 	if s.FilterTags != nil && len(s.FilterTags) == 0 {
 		if err := t.ClearFilterTags(ctx, name); err != nil {
 			return err
 		}
 		s.FilterTags = nil
+	}
+	if s.BindingKeys != nil && len(s.BindingKeys) == 0 {
+		s.BindingKeys = []string{""}
 	}
 	if reflect.DeepEqual(s, client.Subscription{}) {
 		return nil

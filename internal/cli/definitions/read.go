@@ -261,8 +261,14 @@ func (r *definitionReader) setFlags(
 			limits[row.Flag] = row.Range
 		}
 	}
-	known := append(slices.Sorted(maps.Keys(others)), slices.Sorted(maps.Keys(byKey))...)
+	known := slices.Concat(slices.Sorted(maps.Keys(others)), slices.Sorted(maps.Keys(byKey)), []string{unsetKey})
+	d.lines = make(map[string]string)
 	r.EachKey(path, "a "+kind, section, known, func(at, key string, value *yaml.Node) {
+		d.lines[key] = at
+		if key == unsetKey {
+			r.readUnset(at, value, d, table)
+			return
+		}
 		if do := others[key]; do != nil {
 			do(value)
 			return

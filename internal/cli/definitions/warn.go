@@ -10,29 +10,10 @@ import (
 )
 
 // warnOfSubscription adds the warnings that cmq subscription create would print for the subscription d of the topic t in the file.
-// oldTopic and old are their counterparts in the cluster, or nil.
-func (p *Plan) warnOfSubscription(s *planStep, t, oldTopic *topicDefinition, d, old *subscriptionDefinition, want, current *Set) {
+// old is its counterpart in the cluster, or nil.
+func (p *Plan) warnOfSubscription(s *planStep, t *topicDefinition, d, old *subscriptionDefinition, want, current *Set) {
 	warn := func(text string) {
 		p.warnings = append(p.warnings, fmt.Sprintf("%s%s: %s", positionPrefix(s.def), s.subject(), text))
-	}
-	filter := t.settings.Filter
-	if oldTopic != nil {
-		filter = oldTopic.settings.Filter
-	}
-	filter = cmp.Or(filter, client.ByTags)
-	effective := d.settings // with the existing settings that the file leaves in effect
-	if old != nil {
-		if effective.FilterTags == nil && filter == client.ByTags {
-			effective.FilterTags = old.settings.FilterTags
-		}
-		if effective.FilterHeaders == nil {
-			effective.FilterHeaders = old.settings.FilterHeaders
-		}
-		effective.FilterPolicy = cmp.Or(effective.FilterPolicy, old.settings.FilterPolicy)
-		effective.NotifyContentFormat = old.settings.NotifyContentFormat // it cannot change between the formats of CMQ and those of SNS
-	}
-	if text := settings.IgnoredFilterWarning(filter, &effective, ""); text != "" {
-		warn(fmt.Sprintf("the topic filters by %s: %s", settings.FilterName(filter), text))
 	}
 	for _, list := range d.list() {
 		values, _ := list.Value.([]string)
@@ -40,17 +21,13 @@ func (p *Plan) warnOfSubscription(s *planStep, t, oldTopic *topicDefinition, d, 
 			warn(fmt.Sprintf("%q is one %s that contains a comma; to give several, write a list: %[2]s: [%s]", value, list.Key, value))
 		}
 	}
-	if text := settings.IgnoredPaceWarning(d.settings.Protocol, &d.settings.Push, ""); text != "" {
-		warn(text)
-	}
-	ofSNS := d.ofSNS() || old != nil && old.ofSNS()
-	if format := d.settings.NotifyContentFormat; d.settings.Protocol == client.ToQueue && format != "" && format != client.FormatSimplified && !ofSNS {
-		warn("format " + settings.FormatName(format) + " is ignored: a destination queue always gets the message body unchanged")
-	}
 	if text := uncomparedURL(t.name, d, old); text != "" {
 		warn(text)
 	}
 	if to := d.settings.Endpoint; d.settings.Protocol == client.ToQueue && api.ValidQueueName(to) && !p.willExist(to, want, current) {
+		// The format cannot change between those of CMQ and those of SNS.
+		effective := d.settings
+		effective.NotifyContentFormat = cmp.Or(old, d).settings.NotifyContentFormat
 		warn(missingDestination(&effective, current))
 	}
 }

@@ -173,36 +173,6 @@ func WithCommas(values []string) []string {
 	return slices.DeleteFunc(slices.Clone(values), func(v string) bool { return !strings.Contains(v, ",") })
 }
 
-// IgnoredFilterWarning returns a warning about tags or binding keys that the topic ignores, or "". dashes is "--" for flags, and
-// empty for a definition file.
-func IgnoredFilterWarning(by client.Filter, s *client.Subscription, dashes string) string {
-	tags, keys := len(s.FilterTags), len(s.BindingKeys)
-	switch {
-	case by == client.ByTags && keys > 0 && tags == 0 && len(s.FilterHeaders) == 0 && DerefOrZero(s.FilterPolicy) == "":
-		return dashes + "key is ignored, and the subscription gets every message; narrow it with " + dashes + "tag"
-	case by == client.ByTags && keys > 0:
-		return dashes + "key is ignored"
-	case by == client.ByKey && tags > 0:
-		return dashes + "tag is ignored"
-	}
-	return ""
-}
-
-// IgnoredPaceWarning returns a warning if a subscription delivers to a queue and has limits that apply only to pushes,
-// or "". dashes is as in IgnoredFilterWarning.
-func IgnoredPaceWarning(protocol string, p *client.PushSettings, dashes string) string {
-	switch {
-	case protocol != client.ToQueue:
-	case DerefOrZero(p.Rate) != 0, DerefOrZero(p.Concurrency) != 0:
-		return dashes + "rate and " + dashes + "concurrency are ignored: a queue gets its messages at full speed; " +
-			"limit its consumers instead"
-	case DerefOrZero(p.Pacing) == client.FixedPacing:
-		return dashes + "pacing is ignored: a queue gets its messages at full speed; for its consumers, see: " +
-			"cmq receive --help"
-	}
-	return ""
-}
-
 // MissingQueueEffect says what happens to the messages of a subscription with this format while its queue does not exist.
 func MissingQueueEffect(format string) string {
 	if api.Format(format).OfSNS() {

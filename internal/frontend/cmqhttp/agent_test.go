@@ -67,14 +67,14 @@ func TestAgentReceivesFullSubscriptionSettings(t *testing.T) {
 	r.want(r.ask("version=other"), first)
 
 	r.ok("CreateQueue", "queueName=Dead")
-	r.ok("Subscribe", "topicName=news", "subscriptionName=full", "protocol=function", "endpoint=http://10.0.0.8/", "agent=PLANT", "notifyStrategy=BACKOFF_RETRY", "notifyContentFormat=CLOUDEVENTS",
-		"pushSecret=0123456789abcdef", "rateLimit=25", "concurrency=8", "ordered=1", "paused=1", "deadLetterQueueName=dead", "ca="+testCA)
+	r.ok("Subscribe", "topicName=news", "subscriptionName=full", "protocol=function", "endpoint=https://10.0.0.8/", "agent=PLANT", "notifyStrategy=BACKOFF_RETRY", "notifyContentFormat=CLOUDEVENTS",
+		"pushSecret=0123456789abcdef", "rateLimit=25", "concurrency=1", "ordered=1", "paused=1", "deadLetterQueueName=dead", "ca="+testCA)
 	r.ok("Subscribe", "topicName=news", "subscriptionName=ours", "protocol=http", "endpoint=http://10.0.0.7/")
 	r.ok("Subscribe", "topicName=news", "subscriptionName=theirs", "protocol=http", "endpoint=http://10.0.0.7/", "agent=office")
 	second := r.ask("version=" + v1)
 	v2 := version.FindStringSubmatch(second)[1]
-	r.want(second, answer(v2, `,"subscriptionList":[`+plain+`,{"subscriptionId":"subsc-00000004","subscriptionName":"full","topicName":"news","topicOwner":"alice","msgRetentionSeconds":86400,"protocol":"function","endpoint":"http://10.0.0.8/",`+
-		`"notifyStrategy":"BACKOFF_RETRY","notifyContentFormat":"CLOUDEVENTS","pushSecret":"0123456789abcdef","pushSigned":true,"rateLimit":25,"concurrency":8,"ordered":true,"paused":true,"deadLetterQueueName":"Dead","ca":`+
+	r.want(second, answer(v2, `,"subscriptionList":[`+plain+`,{"subscriptionId":"subsc-00000004","subscriptionName":"full","topicName":"news","topicOwner":"alice","msgRetentionSeconds":86400,"protocol":"function","endpoint":"https://10.0.0.8/",`+
+		`"notifyStrategy":"BACKOFF_RETRY","notifyContentFormat":"CLOUDEVENTS","pushSecret":"0123456789abcdef","pushSigned":true,"rateLimit":25,"concurrency":1,"ordered":true,"paused":true,"deadLetterQueueName":"Dead","ca":`+
 		string(appendString(nil, testCA))+`}]`))
 	if v1 == v2 {
 		t.Error("another list has the same version")

@@ -32,6 +32,9 @@ func (c *call) publishApi3Message(_ context.Context, given api3Params) (any, err
 	if err != nil {
 		return nil, err
 	}
+	if err := c.refuseDelay(); err != nil {
+		return nil, err
+	}
 	limits := c.server.config.Limits
 	limits.TagLength = maxMsgTagLength
 	tags, err := c.entries("msgTag", limits.Parameters)

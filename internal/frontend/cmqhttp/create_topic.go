@@ -45,8 +45,8 @@ func (c *call) topicSettings() (topic frontend.Target, s api.TopicSettings, err 
 		return topic, s, err
 	}
 	creates := c.Action == frontend.CreateTopic
-	if !creates {
-		table = except(table, "filterType") // published clients send it, although it cannot change
+	if filter, _ := c.find("filterType"); !creates && (len(filter) == 0 || string(filter) == "0") {
+		table = except(table, "filterType") // published clients send it in every change, also if it is not set
 	}
 	err = c.readSettings(except(table, "tags"))
 	// The metadata checks that a topic with the suffix is FIFO.

@@ -18,6 +18,9 @@ func (c *call) publish(read func() ([][]byte, error), answer func(*api.Reply) er
 	if err != nil {
 		return err
 	}
+	if err := c.refuseDelay(); err != nil {
+		return err
+	}
 	publication, err := c.publication()
 	if err != nil {
 		return err
@@ -27,6 +30,21 @@ func (c *call) publish(read func() ([][]byte, error), answer func(*api.Reply) er
 		return err
 	}
 	return c.start(topic, &api.Publish{Bodies: bodies, Attributes: attributes, Publication: publication}, answer)
+}
+
+var errDelayedPublish = api.ErrUnsupported("a published message cannot have delaySeconds; " +
+	"give the subscribed queue a delay, or send the message to the queue")
+
+// refuseDelay refuses a publish that asks for a delay. Wrappers of the published clients send 0 or nothing.
+func (c *call) refuseDelay() error {
+	text, err := c.find("delaySeconds")
+	if err != nil || len(text) == 0 {
+		return err
+	}
+	if seconds, isNumber := parseDecimal(text); !isNumber || seconds > 0 {
+		return errDelayedPublish
+	}
+	return nil
 }
 
 func (c *call) publication() (p api.Publication, err error) {

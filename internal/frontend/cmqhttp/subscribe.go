@@ -40,8 +40,7 @@ func (c *call) subscribe(ctx context.Context) error {
 	return nil
 }
 
-// setSubscriptionAttributes changes the given attributes. It ignores protocol and endpoint, which one client sends anyway. A new
-// URL has the parameter newEndpoint.
+// setSubscriptionAttributes changes the given attributes. A new URL has the parameter newEndpoint.
 func (c *call) setSubscriptionAttributes(ctx context.Context) error {
 	subscription, err := c.subscription()
 	if err != nil {
@@ -99,8 +98,7 @@ func (c *call) checkTarget(protocol api.Protocol, endpoint string, s *api.Subscr
 	return nil
 }
 
-// subscriptionSettings reads the attributes that Subscribe and SetSubscriptionAttributes have in common. Every format is accepted for a
-// queue subscription, because some clients send JSON with every protocol; with CMQ's formats, the queue gets the plain body.
+// subscriptionSettings reads the attributes that Subscribe and SetSubscriptionAttributes have in common.
 func (c *call) subscriptionSettings(ctx context.Context, subscription frontend.Target, s *api.SubscriptionSettings) (err error) {
 	l := &c.server.config.Limits
 	table := api.SubscriptionTable(s, new(api.Subscription), l)
@@ -122,7 +120,28 @@ func (c *call) subscriptionSettings(ctx context.Context, subscription frontend.T
 	if err := c.checkFilterPolicy(s); err != nil {
 		return err
 	}
+	if c.Action != frontend.Subscribe {
+		if err := c.checkRepeatedSettings(ctx, subscription, table); err != nil {
+			return err
+		}
+	}
 	return c.backend().CompleteSubscription(ctx, subscription, s, table, c.host)
+}
+
+// checkRepeatedSettings checks the parameters of Subscribe in a change. The PHP client sends those that it has read.
+func (c *call) checkRepeatedSettings(ctx context.Context, subscription frontend.Target, table api.SettingTable) error {
+	protocol, err := c.find("protocal")
+	if len(protocol) == 0 && err == nil {
+		protocol, err = c.find("protocol")
+	}
+	if err != nil {
+		return err
+	}
+	endpoint, err := c.find("endpoint")
+	if err != nil {
+		return err
+	}
+	return c.backend().CheckRepeatedSettings(ctx, subscription, string(protocol), string(endpoint), table)
 }
 
 // headerFilter reads the conditions on message headers. A single empty value clears the filter. The result is nil if the parameter
@@ -151,6 +170,7 @@ func spellings(name, misspelt string) []spelling {
 }
 
 // filter reads a list of tags or keys in the first spelling that the request uses. It returns nil if the request uses none.
+// In a change, a single empty key removes the keys. Removing the tags is an action with its own permission.
 func (c *call) filter(spellings []spelling, limit int, tooMany *api.Error, check func(*api.Limits, string, []byte) *api.Error) (*[]string, error) {
 	for _, as := range spellings {
 		list, err := c.entriesAs(as, limit)
@@ -161,6 +181,8 @@ func (c *call) filter(spellings []spelling, limit int, tooMany *api.Error, check
 			return nil, err
 		case len(list) == 0:
 			continue
+		case len(list) == 1 && len(list[0]) == 0 && spellings[0].name == "bindingKey" && c.Action != frontend.Subscribe:
+			return new([]string), nil
 		}
 		for _, entry := range list {
 			if refusal := check(&c.server.config.Limits, as.name, entry); refusal != nil {

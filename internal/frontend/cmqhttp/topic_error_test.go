@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
 )
@@ -35,12 +37,14 @@ func TestTopicEdges(t *testing.T) {
 	for i, items := range [][]string{{"maxMsgSize=1024", "filterType=1"}, {"maxMsgSize=1048576", "filterType=2"}, {"msgRetentionSeconds=60"}, {"msgRetentionSeconds=86400", "trace=0"}} {
 		r.ok("CreateTopic", append(items, fmt.Sprintf("topicName=t%d", i))...)
 	}
+	push := []string{"protocol=http", "endpoint=https://h/"}
 	for i, items := range [][]string{
 		{"filterTag.0=" + strings.Repeat("é", 16), "filterTag.1=b", "filterTag.2=c, d", "filterTag.3=@", "filterTag.4= "},
-		{"protocol=QUEUE", "notifyContentFormat=JSON"}, {"notifyStrategy=", "notifyContentFormat=", "bindingKey.1=*"},
+		{"protocol=QUEUE", "notifyContentFormat=JSON"}, {"notifyStrategy=", "notifyContentFormat="},
 		{"protocol=http", "endpoint=http://h/" + strings.Repeat("x", 491)}, {"protocol=hTTP", "endpoint=HTTPS://user:word@[2001:db8::1]:8443/a%20b?q=%0d"},
 		{"protocol=mail", "endpoint=a+b@example.com"}, {"protocol=SMS", "endpoint=+4915112345678"}, {"protocol=function", "endpoint=http://gateway:8080/function/resize"},
-		{"pushSecret=" + strings.Repeat("x", 256), "rateLimit=100000", "concurrency=1000"}, {"rateLimit=1"}, {"ca=" + testCA + "\n" + testCA},
+		append(push, "pushSecret="+strings.Repeat("x", 256), "rateLimit=100000", "concurrency=1000"),
+		append(push, "rateLimit=1"), append(push, "ca="+testCA+"\n"+testCA),
 	} {
 		r.ok("Subscribe", subscribing("t0", append(items, fmt.Sprintf("subscriptionName=s%d", i))...)...)
 	}
@@ -48,8 +52,10 @@ func TestTopicEdges(t *testing.T) {
 	if answer := r.ok("GetSubscriptionAttributes", "topicName=t0", "subscriptionName=aliases"); !strings.Contains(answer, `"protocol":"queue"`) || !strings.Contains(answer, `"filterTag":["a","b"]`) {
 		t.Errorf("aliases are not read: %s", answer)
 	}
-	r.ok("Subscribe", subscribing("t1", "subscriptionName=cpp", "bindingKey,1=a.b", "filterTag,1=x")...)
-	if answer := r.ok("GetSubscriptionAttributes", "topicName=t1", "subscriptionName=cpp"); !strings.Contains(answer, `"filterTag":["x"]`) || !strings.Contains(answer, `"bindingKey":["a.b"]`) {
+	r.ok("Subscribe", subscribing("t1", "subscriptionName=cpp", "bindingKey,1=a.b")...)
+	r.ok("Subscribe", subscribing("t0", "subscriptionName=cpp", "filterTag,1=x")...)
+	require.Contains(t, r.ok("GetSubscriptionAttributes", "topicName=t0", "subscriptionName=cpp"), `"filterTag":["x"]`)
+	if answer := r.ok("GetSubscriptionAttributes", "topicName=t1", "subscriptionName=cpp"); !strings.Contains(answer, `"bindingKey":["a.b"]`) {
 		t.Errorf("lists of the C++ client are not read: %s", answer)
 	}
 	r.ok("BatchPublishMessage", "topicName=t1", "msgBody.1=x", "routingkey=a.b")

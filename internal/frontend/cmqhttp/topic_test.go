@@ -31,6 +31,9 @@ func TestResponsesOfTestSubscription(t *testing.T) {
 	r.want(r.do("TestSubscription", "topicName=news", "subscriptionName=sub", "msgBody=x"), `{"code":0,"message":"","requestId":"1","taken":false,"reason":"status","status":302,"tookMilliseconds":3,"sent":"POST / HTTP/1.1\n\nx","advice":"Redirects are not followed."}`)
 }
 
+const keyInTopicOfTags = `{"code":4000,"message":"(11480)bindingKey (--key) would have no effect, because the topic ` +
+	`filters by tags; use a tag or a filter policy, or a topic that filters by keys","requestId":"1"}`
+
 // TestTopicClients replays whole requests of the published clients in their original order. Another implementation computed the
 // signatures.
 func TestTopicClients(t *testing.T) {
@@ -51,13 +54,16 @@ func TestTopicClients(t *testing.T) {
 			`{"code":0,"message":"","requestId":"1","msgList":[{"msgId":"#2"},{"msgId":"#3"}]}`},
 		{"PHP subscribes with its spelling of the keys", "/v2/index.php", "application/x-www-form-urlencoded",
 			"Action=Subscribe&Nonce=31337&Timestamp=1700000000&RequestClient=SDK_PHP_1.3&SecretId=AKIDtest&SignatureMethod=HmacSHA1&topicName=news&subscriptionName=php&notifyStrategy=BACKOFF_RETRY&notifyContentFormat=JSON&endpoint=orders&protocol=queue&bindindKey.1=a.*&bindindKey.2=%23&Signature=23s2XvGkEZ7PYTMsZx2KY2K4rt0%3D",
+			keyInTopicOfTags},
+		{"PHP subscribes with its defaults", "/v2/index.php", "application/x-www-form-urlencoded",
+			"Action=Subscribe&Nonce=31337&Timestamp=1700000000&RequestClient=SDK_PHP_1.3&SecretId=AKIDtest&SignatureMethod=HmacSHA1&topicName=news&subscriptionName=php&notifyStrategy=BACKOFF_RETRY&notifyContentFormat=JSON&endpoint=orders&protocol=queue&Signature=ZUhZWrb1qysa7EH4WxneKBzPNlc%3D",
 			`{"code":0,"message":"","requestId":"1","subscriptionId":"subsc-00000004"}`},
 		{"PHP changes it, protocol and endpoint too", "/v2/index.php", "application/x-www-form-urlencoded",
-			"Action=SetSubscriptionAttributes&Nonce=31337&Timestamp=1700000000&RequestClient=SDK_PHP_1.3&SecretId=AKIDtest&SignatureMethod=HmacSHA1&topicName=news&subscriptionName=php&notifyStrategy=EXPONENTIAL_DECAY_RETRY&notifyContentFormat=SIMPLIFIED&endpoint=http%3A%2F%2Felsewhere&protocol=http&bindindKey.1=b&Signature=eGC3qNyggm5faM%2FKRmg1WhXOuw8%3D",
+			"Action=SetSubscriptionAttributes&Nonce=31337&Timestamp=1700000000&RequestClient=SDK_PHP_1.3&SecretId=AKIDtest&SignatureMethod=HmacSHA1&topicName=news&subscriptionName=php&notifyStrategy=EXPONENTIAL_DECAY_RETRY&notifyContentFormat=SIMPLIFIED&endpoint=orders&protocol=queue&Signature=UARkt3QV0DFZrpHGRlL%2FafEBIyA%3D",
 			success},
 		{"PHP reads it", "/v2/index.php", "application/x-www-form-urlencoded",
 			"Action=GetSubscriptionAttributes&Nonce=31337&Timestamp=1700000000&RequestClient=SDK_PHP_1.3&SecretId=AKIDtest&SignatureMethod=HmacSHA1&topicName=news&subscriptionName=php&Signature=w%2FmfK4DRo4TuyZL%2Bu5B4IB1Fhhc%3D",
-			`{"code":0,"message":"","requestId":"1","topicOwner":"alice","msgCount":0,"protocol":"queue","protocal":"queue","endpoint":"orders","notifyStrategy":"EXPONENTIAL_DECAY_RETRY","notifyContentFormat":"SIMPLIFIED","createTime":1700000000,"lastModifyTime":1700000000,"filterTag":[],"filterTags":[],"bindingKey":["b"],"bindindKey":["b"]}`},
+			`{"code":0,"message":"","requestId":"1","topicOwner":"alice","msgCount":0,"protocol":"queue","protocal":"queue","endpoint":"orders","notifyStrategy":"EXPONENTIAL_DECAY_RETRY","notifyContentFormat":"SIMPLIFIED","createTime":1700000000,"lastModifyTime":1700000000,"filterTag":[],"filterTags":[],"bindingKey":[],"bindindKey":[]}`},
 		{"C++ subscribes with lists from 0", "/v2/index.php", "application/x-www-form-urlencoded",
 			"Action=Subscribe&Nonce=846930886&Timestamp=1700000000&RequestClient=SDK_CPP_1.3&SecretId=AKIDtest&SignatureMethod=HmacSHA256&topicName=news&subscriptionName=cpp&notifyStrategy=BACKOFF_RETRY&notifyContentFormat=JSON&endpoint=orders&protocol=queue&filterTag.0=blue%20moon&filterTag.1=green&Signature=Bbn82RmfilSBbNd%2FwGJFnKxJCxzK%2F6lpaYS8wtmMj2c%3D",
 			`{"code":0,"message":"","requestId":"1","subscriptionId":"subsc-00000005"}`},
@@ -69,6 +75,9 @@ func TestTopicClients(t *testing.T) {
 			`{"code":0,"message":"","requestId":"1","msgId":"#4"}`},
 		{"Java subscribes with a key to a topic of tags", "/", "*/*;charset=utf-8",
 			"Action=Subscribe&Nonce=1804289383&Timestamp=1700000000&RequestClient=SDK_JAVA_1.3&SecretId=AKIDtest&SignatureMethod=HmacSHA1&topicName=news&subscriptionName=java&protocol=queue&endpoint=orders&notifyStrategy=BACKOFF_RETRY&notifyContentFormat=JSON&bindingKey.1=*.cn&Signature=eQNGdP4SH3WJeEtJKqey6DSyJC4%3D",
+			keyInTopicOfTags},
+		{"Java subscribes with its defaults", "/", "*/*;charset=utf-8",
+			"Action=Subscribe&Nonce=1804289383&Timestamp=1700000000&RequestClient=SDK_JAVA_1.3&SecretId=AKIDtest&SignatureMethod=HmacSHA1&topicName=news&subscriptionName=java&protocol=queue&endpoint=orders&notifyStrategy=BACKOFF_RETRY&notifyContentFormat=JSON&Signature=3x9f3QZA3CMf1M27YLyj3iB%2FrIE%3D",
 			`{"code":0,"message":"","requestId":"1","subscriptionId":"subsc-00000006"}`},
 		{"Java clears tags in its own case", "/", "*/*;charset=utf-8",
 			"Action=ClearSUbscriptionFIlterTags&Nonce=1804289383&Timestamp=1700000000&RequestClient=SDK_JAVA_1.3&SecretId=AKIDtest&SignatureMethod=HmacSHA1&topicName=news&subscriptionName=cpp&Signature=CVTTHHqINT05jYKwzF038q40iu0%3D",

@@ -29,6 +29,12 @@ func TestMissingProtectionsAreListed(t *testing.T) {
 	}{
 		"upgrade": {upgrade(), "not finalized: the cluster uses feature level 9",
 			"release 0.9.0. These features are not available until the upgrade is finalized: ", "cmq cluster version --finalize"},
+		"an ignored filter": {func(s *adminapi.State) {
+			s.Ineffective.Count = 1
+			s.Ineffective.First = []adminapi.IneffectiveSetting{
+				{Account: "1", Topic: "t", Name: "s", Flag: "key", Cause: "the topic filters by tags", Reset: "''"},
+			}
+		}, "--key has no effect, because the topic", "do not match this filter", "cmq subscription set t s --key=''"},
 		"upgrade with a node down": {upgrade("node 3 cannot be reached: start it"), "not finalized", "",
 			"Node 3 cannot be reached: start it. Then run: cmq cluster version --finalize"},
 

@@ -78,11 +78,13 @@ func Diff(a *app.App) *cobra.Command {
 		Use: "diff -f FILE", Short: "show what cmq apply would do",
 		Long: "Prints one line for each change that cmq apply would make with the same flags, and changes nothing. If there is no difference, it\n" +
 			"prints nothing and the exit code is 0; otherwise the exit code is 5. It reports the same problems and warnings as cmq apply. For the\n" +
-			"file format, see: cmq apply --help\n\nUnlike cmq apply, it works while queues are unreachable.",
+			"file format, see: cmq apply --help\n\n" +
+			"A line that begins with keep is a value of a setting that the file lists under unset. It is a\n" +
+			"difference, but cmq apply does not remove it.\n\nUnlike cmq apply, it works while queues are unreachable.",
 	}
 	f.add(cmd)
 	runWithPlan(a, cmd, &f, func(ctx context.Context, p *definitions.Plan) error {
-		if err := p.Print(ctx); err != nil || p.Empty() {
+		if err := p.Print(ctx); err != nil || !p.Differs() {
 			return err
 		}
 		return exit.Silent(exit.Differs)

@@ -18,6 +18,8 @@ func Export(a *app.App) *cobra.Command {
 		Use: "export", Short: "write all queues, topics and subscriptions as a file for cmq apply", Args: cmdline.ExactArgs(),
 		Long: "Prints the definitions of all queues, topics and subscriptions of the account, with all their settings, as YAML. Messages are\n" +
 			"not included. Only JSON shows pauses, and applying it does not change them. Apply the file with: cmq apply -f FILE\n\n" +
+			"Values without effect are left out. The key unset lists settings that cmq diff compares, and that\n" +
+			"cmq apply leaves alone, because their empty values would delete messages, secrets or permissions.\n\n" +
 			"Credentials are not included either. A subscription with a push secret has signed: true, and credentials in a URL or\n" +
 			"in push headers appear as ***. So does the path of a URL, unless the key may subscribe.\n\n" +
 			trustHelp + " Otherwise they are left out, with a note.",
@@ -51,6 +53,9 @@ func Export(a *app.App) *cobra.Command {
 			if n := all.HiddenPaths(); n > 0 {
 				fmt.Fprintf(a.Stderr, "# the paths of %d URL(s) are hidden, so this file cannot create their "+
 					"subscriptions; to include them, use a key that may subscribe\n", n)
+			}
+			for _, text := range all.IgnoredFilters() {
+				fmt.Fprintln(a.Stderr, "# not exported: "+text)
 			}
 			return write(a, all)
 		}, client.WithSettingsOnly())

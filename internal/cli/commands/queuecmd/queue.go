@@ -41,6 +41,9 @@ func queueCreate(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := settings.RefuseTolerated(settings.QueueChange(&values).Ineffective(args[0], nil)); err != nil {
+			return err
+		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			id, err := settings.CreateQueue(ctx, c, args[0], values)
 			if err != nil {
@@ -75,6 +78,9 @@ func queueSet(a *app.App) *cobra.Command {
 			return exit.Usagef("nothing to change; see: %s --help", cmd.CommandPath())
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			if err := checkQueueEffects(ctx, a, args[0], &settings); err != nil {
+				return err
+			}
 			q := c.Queue(args[0])
 			notices, err := checkQueueChange(ctx, a, q, settings, *yes)
 			if err != nil {

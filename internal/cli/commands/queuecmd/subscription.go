@@ -67,6 +67,9 @@ func subscriptionCreate(a *app.App) *cobra.Command {
 		if s.Push.Agent != nil && *s.Push.Agent != "" && !api.Protocol(s.Protocol).SupportsAgents() {
 			return exit.Usagef("--agent applies only to --http and --function; the cluster makes the other deliveries itself")
 		}
+		if err := settings.RefuseTolerated(settings.SubscriptionChange(&s).Ineffective(nil, 0)); err != nil {
+			return err
+		}
 		replays := cmd.Flags().Changed(start.Flag)
 		if _, err := start.Time(a.Now()); err != nil && replays {
 			return err
@@ -81,7 +84,7 @@ func subscriptionCreate(a *app.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			warnAboutSubscription(ctx, a, c, args[0], args[1], &s)
+			warnAboutSubscription(ctx, a, c, args[0], args[1])
 			if strings.Contains(s.Endpoint, "/2015-03-31/functions/") { // the path of Lambda's Invoke
 				fmt.Fprintln(a.Stderr, "cmq: warning: Lambda and its emulator answer 200 even if the handler fails, so failed messages would be lost; "+
 					"subscribe a queue instead, and run: cmq receive QUEUE --follow --lambda 127.0.0.1:9001")
@@ -119,6 +122,9 @@ func subscriptionSet(a *app.App) *cobra.Command {
 			return exit.Usagef("nothing to change; see: %s --help", cmd.CommandPath())
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			if err := checkSubscriptionEffects(ctx, a, args[0], args[1], &s); err != nil {
+				return err
+			}
 			t := c.Topic(args[0])
 			ofNewURL := notice.NewURL(ctx, t, args[1], &s)
 			if err := t.SetSubscription(ctx, args[1], s); err != nil {
@@ -126,9 +132,8 @@ func subscriptionSet(a *app.App) *cobra.Command {
 			}
 			printNotices(a, ofNewURL)
 			filters := len(s.FilterTags)+len(s.BindingKeys)+len(s.FilterHeaders) > 0
-			timing := s.Push.QueueDelay != nil || s.Push.Rate != nil || s.Push.Concurrency != nil || s.Push.Pacing != nil
-			if filters || timing || s.NotifyContentFormat != "" {
-				warnAboutSubscription(ctx, a, c, args[0], args[1], &s)
+			if filters || s.Push.QueueDelay != nil || s.NotifyContentFormat != "" {
+				warnAboutSubscription(ctx, a, c, args[0], args[1])
 			}
 			return afterSaving(showSubscription(ctx, a, t, args[1], client.AWSAddress{}))
 		})

@@ -14,36 +14,21 @@ import (
 )
 
 // warnAboutSubscription warns if a created or changed subscription probably does not do what the user meant. The service accepts
-// such settings, and programs may rely on that, so only the command line warns. given has the values of the flags.
-func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, topic, name string, given *client.Subscription) {
-	t, format := c.Topic(topic), given.NotifyContentFormat
+// such settings, and programs may rely on that, so only the command line warns.
+func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, topic, name string) {
+	t := c.Topic(topic)
 	s, err := t.Subscription(ctx, name)
 	if err != nil {
 		return // the change has succeeded, and the warnings are optional
 	}
-	if at, err := t.Attributes(ctx); err == nil {
-		if usesQueueSizeLimit(&s.Subscription) {
-			warnAboutSmallQueue(ctx, a, c.Queue(s.Endpoint), at.MaxMsgSize)
-		}
-		if text := settings.IgnoredFilterWarning(at.Filter, &s.Subscription, "--"); text != "" {
-			fmt.Fprintf(a.Stderr, "cmq: the topic %s filters by %s: %s\n", topic, settings.FilterName(at.Filter), text)
-		}
+	if at, err := t.Attributes(ctx); err == nil && usesQueueSizeLimit(&s.Subscription) {
+		warnAboutSmallQueue(ctx, a, c.Queue(s.Endpoint), at.MaxMsgSize)
 	}
 	settings.WarnAboutCommas(a.Stderr, "tag", s.FilterTags)
 	settings.WarnAboutCommas(a.Stderr, "key", s.BindingKeys)
 	settings.WarnAboutCommas(a.Stderr, "filter-header", s.FilterHeaders)
-	if text := settings.IgnoredPaceWarning(s.Protocol, &given.Push, "--"); text != "" {
-		fmt.Fprintln(a.Stderr, "cmq:", text)
-	}
 	if s.Protocol != client.ToQueue {
 		return
-	}
-	if api.Format(s.NotifyContentFormat).OfSNS() && format != "" && format != s.NotifyContentFormat {
-		fmt.Fprintf(a.Stderr, "cmq: --format is ignored, and the subscription keeps the format %s; use sns or sns-raw\n",
-			settings.FormatName(s.NotifyContentFormat))
-	}
-	if delay := given.Push.QueueDelay; delay != nil && !*delay && api.Format(s.NotifyContentFormat).OfSNS() {
-		fmt.Fprintln(a.Stderr, "cmq: --queue-delay=false is ignored: the formats sns and sns-raw always use the queue's delay")
 	}
 	queue, err := c.Queue(s.Endpoint).Attributes(ctx)
 	if err == nil {
