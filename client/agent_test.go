@@ -34,7 +34,7 @@ func TestAgentWithRealFrontend(t *testing.T) {
 	require.NoError(t, err)
 	hook.Push.Agent = nil
 	require.Equal(t, &client.AgentSubscriptions{Version: all.Version, Changed: true, Agents: 1, List: []client.AgentSubscription{
-		{ID: id, Name: "hook", Topic: "news", TopicOwner: "me", TopicRetention: 24 * time.Hour, Subscription: hook}}}, all)
+		{ID: id, Name: "hook", Topic: "news", TopicOwner: "me", TopicRetention: 96 * time.Hour, Subscription: hook}}}, all)
 	again, err := other.Subscriptions(ctx, all.Version)
 	require.NoError(t, err)
 	require.Equal(t, &client.AgentSubscriptions{Version: all.Version, Agents: 2}, again)

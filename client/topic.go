@@ -31,8 +31,8 @@ const (
 // TopicSettings are the attributes of a topic that can be set. In CreateTopic, zero values select the service's defaults; in
 // SetAttributes, they change nothing.
 type TopicSettings struct {
-	MaxMsgSize int `param:"maxMsgSize"` // bytes, 1024 to 1 MiB; default 64 KiB
-	// MsgRetention is 1 minute to 15 days, rounded up to whole seconds; default 1 day. It is an extension of cmq.
+	MaxMsgSize int `param:"maxMsgSize"` // bytes, 1024 to 1 MiB; default 256 KiB
+	// MsgRetention is 1 minute to 15 days, rounded up to whole seconds; default 4 days. It is an extension of cmq.
 	MsgRetention time.Duration `param:"msgRetentionSeconds"`
 	Filter       Filter        `param:"filterType"` // default ByTags; cannot be changed later
 	Site         SiteMode      `param:"sitePolicy"` // default SiteAsync

@@ -127,7 +127,8 @@ func (a *ShardAttributes) TaggedLevel() SharedLevel {
 // DefaultMaxInFlight is the default limit on the locked messages of one shard. Each takes about 100 bytes of memory.
 const DefaultMaxInFlight = 120_000
 
-// DefaultQueueAttributes returns the defaults of the published API. It documents no defaults for transactions.
+// DefaultQueueAttributes returns the defaults of the published API, which documents none for transactions. The
+// metadata applies them, so they must not change; see SafeQueueAttributes.
 func DefaultQueueAttributes() QueueAttributes {
 	return QueueAttributes{
 		MaxMsgSize:        65536,

@@ -88,7 +88,7 @@ Each protocol keeps the limits of its original service, although all work on the
 | Limit | SQS | SNS | CMQ |
 |---|---|---|---|
 | Length of a name | %d | %d | %d, beginning with a letter |
-| Size of a message | 1 MiB | 256 KiB by default, up to 1 MiB | 64 KiB by default, up to 1 MiB |
+| Size of a message | 1 MiB | 256 KiB by default, up to 1 MiB | 1 MiB; for a topic, as in SNS |
 | Messages per batch | 10 | 10 | 16, or 256 over TCP |
 | Size of a batch | 1 MiB | 256 KiB, or the topic's limit if it is higher | 1 MiB |
 | Failure of a batch | each entry separately | each entry separately | all entries or none |

@@ -30,7 +30,7 @@ func TestSettingsPageIsCurrent(t *testing.T) {
 		kind  string
 		table SettingTable
 	}{
-		{"Queue", QueueTable(new(QueueSettings), new(DefaultQueueAttributes()), limits)},
+		{"Queue", QueueTable(new(QueueSettings), new(SafeQueueAttributes()), limits)},
 		{"Topic", TopicTable(new(TopicSettings), new(DefaultTopic()), limits)},
 		{"Subscription", SubscriptionTable(new(SubscriptionSettings), &Subscription{Strategy: ExponentialRetry, Format: FormatJSON}, limits)},
 	} {

@@ -48,7 +48,7 @@ const (
 	FilterKeys FilterType = 2 // routing key of the message against binding keys of the subscription
 )
 
-// DefaultTopicRetention is the retention of a topic that CMQ's API creates; see also SafeTopicRetention.
+// DefaultTopicRetention is the retention of a topic whose logged command has none; see SafeTopicRetention.
 const DefaultTopicRetention = 86400 * time.Second
 
 // Topic is one topic as the controller knows it. Values are immutable once published.

@@ -4,7 +4,7 @@ import "strings"
 
 // DefaultTopic returns a topic with the default settings.
 func DefaultTopic() Topic {
-	return Topic{Filter: FilterTags, MaxMsgSize: DefaultQueueAttributes().MaxMsgSize, MsgRetention: DefaultTopicRetention}
+	return Topic{Filter: FilterTags, MaxMsgSize: SafeTopicMsgSize, MsgRetention: SafeTopicRetention}
 }
 
 // TopicTable returns the settings of a topic, for the change s and the topic t.

@@ -111,7 +111,7 @@ func (b *Backend) CreateQueue(ctx context.Context, t Target, settings api.QueueS
 	if err := b.checkQueueEffects(ctx, &t, &settings); err != nil {
 		return 0, err
 	}
-	settings.KeepDeduplication(t.name, true)
+	settings.SetDefaults(t.name)
 	return b.unguardedFor(&t).CreateQueue(t.caller.withActor(ctx), t.owner, t.name, settings)
 }
 
@@ -280,6 +280,7 @@ func (b *Backend) CreateTopic(ctx context.Context, t Target, settings api.TopicS
 	if err := b.checkKMSKey(ctx, &t, settings.SNS.Stored); err != nil {
 		return 0, err
 	}
+	settings.SetDefaults()
 	return b.unguardedFor(&t).CreateTopic(t.caller.withActor(ctx), t.owner, t.name, settings)
 }
 

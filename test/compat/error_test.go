@@ -20,7 +20,7 @@ func TestErrors(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, addresses []string) {
 		c := newClient(t, clientProfiles()[0], addresses)
-		c.ok("CreateQueue", "queueName=q")
+		c.ok("CreateQueue", "queueName=q", "maxMsgSize=65536")
 		c.ok("CreateQueue", "queueName=large", "maxMsgSize=1048576")
 		c.ok("CreateQueue", "queueName=back", "rewindSeconds=600")
 		c.ok("CreateQueue", "queueName=dead")

@@ -346,7 +346,12 @@ func batches(c *client, q string) {
 
 func attributes(c *client, q string) {
 	a := c.ok("GetQueueAttributes", q)
-	for name, want := range map[string]float64{"maxMsgHeapNum": 1e8, "pollingWaitSeconds": 0, "visibilityTimeout": 30, "maxMsgSize": 65536, "msgRetentionSeconds": 345600,
+	size := float64(1 << 20)
+	if c.shape.full { // the client has sent Tencent's default
+		size = 65536
+	}
+	for name, want := range map[string]float64{"maxMsgHeapNum": 1e9, "pollingWaitSeconds": 0, "visibilityTimeout": 30,
+		"maxMsgSize": size, "msgRetentionSeconds": 345600,
 		"activeMsgNum": 0, "inactiveMsgNum": 0, "delayMsgNum": 0, "rewindSeconds": 3600, "maxInFlight": 120000} {
 		if got, ok := a.attributes[name].(float64); !ok || got != want {
 			c.t.Errorf("%s: %v, want %v", name, a.attributes[name], want)

@@ -37,7 +37,7 @@ func TestWire(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				c := newClient(t, clientProfiles()[0], addresses)
-				c.ok("CreateQueue", "queueName="+name)
+				c.ok("CreateQueue", "queueName="+name, "maxMsgSize=65536")
 				tcpAddrs := route(t, c, name)
 				if len(tcpAddrs) != len(addresses) {
 					t.Fatalf("%d nodes, TCP addresses %v", len(addresses), tcpAddrs)

@@ -122,7 +122,7 @@ func topicAttributes(c *client, name string) {
 	topic := "topicName=" + name
 	c.ok("SetTopicAttributes", topic, "maxMsgSize=1024")
 	a := c.ok("GetTopicAttributes", topic)
-	for field, want := range map[string]float64{"msgCount": 0, "maxMsgSize": 1024, "msgRetentionSeconds": 86400, "filterType": 1} {
+	for field, want := range map[string]float64{"msgCount": 0, "maxMsgSize": 1024, "msgRetentionSeconds": 345600, "filterType": 1} {
 		if got, ok := a.attributes[field].(float64); !ok || got != want {
 			c.t.Errorf("%s: %v, want %v", field, a.attributes[field], want)
 		}
@@ -194,7 +194,7 @@ func TestTopicErrors(t *testing.T) {
 	onBoth(t, func(t *testing.T, addresses []string) {
 		c := newClient(t, clientProfiles()[0], addresses)
 		c.ok("CreateQueue", "queueName=q")
-		c.ok("CreateTopic", "topicName=tags")
+		c.ok("CreateTopic", "topicName=tags", "maxMsgSize=65536")
 		c.ok("CreateTopic", "topicName=large", "maxMsgSize=1048576")
 		c.ok("CreateTopic", "topicName=keys", "filterType=2")
 		c.ok("CreateTopic", "topicName=alone")

@@ -35,7 +35,7 @@ func (r *httpRig) checkErrors(rows []errorRow) {
 func TestHTTPErrors(t *testing.T) {
 	const dlq0 = `{"deadLetterQueue":"dead","policy":0,"maxReceiveCount":3}`
 	withHTTP(t, func(t *testing.T, r *httpRig) {
-		r.ok("CreateQueue", "queueName=q")
+		r.ok("CreateQueue", "queueName=q", "maxMsgSize=65536")
 		r.ok("CreateQueue", "queueName=large", "maxMsgSize=1048576")
 		r.ok("CreateQueue", "queueName=back", "rewindSeconds=600")
 		r.ok("CreateQueue", "queueName=dead")

@@ -19,7 +19,7 @@ const (
 // without.
 func prepareTopics(r *httpRig) {
 	r.ok("CreateQueue", "queueName=q")
-	r.ok("CreateTopic", "topicName=tags")
+	r.ok("CreateTopic", "topicName=tags", "maxMsgSize=65536")
 	r.ok("CreateTopic", "topicName=large", "maxMsgSize=1048576")
 	r.ok("CreateTopic", "topicName=keys", "filterType=2")
 	r.ok("CreateTopic", "topicName=alone")

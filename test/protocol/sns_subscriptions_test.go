@@ -167,7 +167,7 @@ func TestSNSTopicsAndSubscriptionsOfCMQClients(t *testing.T) {
 		r.ok("SetSubscriptionAttributes", setting(arn, "FilterPolicy", `{"a":[{"exists":false}]}`)...)
 		r.ok("Publish", "TopicArn", topics+"news", "Message", "hello")
 		require.Equal(t, "hello", bodies(r.receive("q", 1)))
-		r.fails(badParameter, "Publish", "TopicArn", topics+"news", "Message", strings.Repeat("m", 64<<10+1))
+		r.fails(badParameter, "Publish", "TopicArn", topics+"news", "Message", strings.Repeat("m", 256<<10+1))
 
 		r.get("/?Action=Unsubscribe&SubscriptionArn=" + arn)
 		r.subscription(arn) // its ARN is not a secret, so the link has no effect

@@ -50,6 +50,9 @@ var permittedDifferences = []rule{
 		`^\.changes: "15 elements" became "18 elements"$`),
 	because("an export omits the settings of pushes for a subscription to a queue", `^new: \$ cmq export -o json`,
 		`\.subscriptions\.copy\.(strategy|rate|concurrency|ordered): is missing$`),
+	because("queues and topics from CMQ's API have the defaults of the commands", ``,
+		`(?i)(size: "65536" became "(1048576|262144)"|size: "64K" became "(1M|256K)"|`+
+			`(heapNum|messages): "100000000" became "1000000000"|retentionSeconds: "86400" became "345600")$`),
 	because("the retention of a failed message restarts", `cmq alarm rule list`, `^\.failed-messages\.advice: `),
 	because("the metric has the name cmq_tcp_unauthenticated too", `GET /metrics`, `cmq_tcp_strangers: is missing$`),
 	because("a receipt handle of SQS is opaque, and the number of its escaped hyphens varies between runs",

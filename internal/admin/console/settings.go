@@ -99,8 +99,6 @@ func (v *pageRequest) createQueue() error {
 	if err != nil {
 		return err
 	}
-	settings.MaxMsgSize = cmp.Or(settings.MaxMsgSize, new(int64(q.Attributes.MaxMsgSize)))
-	settings.MaxMsgHeapNum = cmp.Or(settings.MaxMsgHeapNum, &q.Attributes.MaxMsgHeapNum)
 	return v.authorizedCall(frontend.CreateQueue, q.Name, func(ctx context.Context, to frontend.Target) error {
 		if _, err := v.config.Backend.CreateQueue(ctx, to, settings); err != nil {
 			return err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -51,8 +50,7 @@ func (v *pageRequest) createTopic() error {
 	if err := v.checkTopicName(name); err != nil {
 		return err
 	}
-	settings := api.TopicSettings{Filter: &filter, MaxMsgSize: new(min(api.SafeTopicMsgSize, v.config.Limits.MaxMsgSize.Max))}
-	settings.MsgRetentionSeconds = new(int64(api.SafeTopicRetention / time.Second))
+	settings := api.TopicSettings{Filter: &filter}
 	if v.formValue("fifo") == "true" {
 		settings.Groups.FIFO = new(true)
 	}

@@ -12,7 +12,8 @@ import (
 // HasAWSName reports whether a queue or a topic has a name that CMQ's API refuses without awsRules.
 func HasAWSName(name string) bool { return !api.ValidName(name) && !api.HasFIFOSuffix(name) }
 
-// CreateQueue creates a queue with the defaults of QueueTable, and with any name that SQS allows.
+// CreateQueue creates a queue with any name that SQS allows. It sends the defaults of QueueTable, because a node of
+// release 0.9.0 has lower ones.
 func CreateQueue(ctx context.Context, c *client.Client, name string, s client.Settings) (id string, err error) {
 	s.MaxMsgSize = cmp.Or(s.MaxMsgSize, new(api.SafeQueueMsgSize))
 	s.MaxMsgHeapNum = cmp.Or(s.MaxMsgHeapNum, new(api.SafeQueueAttributes().MaxMsgHeapNum))

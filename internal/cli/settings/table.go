@@ -18,9 +18,7 @@ func QueueTable() api.SettingTable {
 
 // TopicTable is like QueueTable for a topic.
 func TopicTable() api.SettingTable {
-	defaults := api.DefaultTopic()
-	defaults.MsgRetention, defaults.MaxMsgSize = api.SafeTopicRetention, api.SafeTopicMsgSize
-	return api.TopicTable(new(api.TopicSettings), &defaults, new(api.DefaultLimits()))
+	return api.TopicTable(new(api.TopicSettings), new(api.DefaultTopic()), new(api.DefaultLimits()))
 }
 
 // SubscriptionTable is like QueueTable for a subscription.

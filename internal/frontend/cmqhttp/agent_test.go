@@ -55,7 +55,7 @@ var version = regexp.MustCompile(`"version":"([0-9a-z]+)"`)
 // An agent gets all settings that it needs to deliver, and no list if nothing has changed.
 func TestAgentReceivesFullSubscriptionSettings(t *testing.T) {
 	r := agentRig(t)
-	const plain = `{"subscriptionId":"subsc-00000002","subscriptionName":"s","topicName":"news","topicOwner":"alice","msgRetentionSeconds":86400,"protocol":"http","endpoint":"http://10.0.0.7/",` +
+	const plain = `{"subscriptionId":"subsc-00000002","subscriptionName":"s","topicName":"news","topicOwner":"alice","msgRetentionSeconds":345600,"protocol":"http","endpoint":"http://10.0.0.7/",` +
 		`"notifyStrategy":"EXPONENTIAL_DECAY_RETRY","notifyContentFormat":"JSON"}`
 	answer := func(version, list string) string {
 		return `{"code":0,"message":"","requestId":"1","version":"` + version + `","agents":1` + list + `}`
@@ -73,7 +73,7 @@ func TestAgentReceivesFullSubscriptionSettings(t *testing.T) {
 	r.ok("Subscribe", "topicName=news", "subscriptionName=theirs", "protocol=http", "endpoint=http://10.0.0.7/", "agent=office")
 	second := r.ask("version=" + v1)
 	v2 := version.FindStringSubmatch(second)[1]
-	r.want(second, answer(v2, `,"subscriptionList":[`+plain+`,{"subscriptionId":"subsc-00000004","subscriptionName":"full","topicName":"news","topicOwner":"alice","msgRetentionSeconds":86400,"protocol":"function","endpoint":"https://10.0.0.8/",`+
+	r.want(second, answer(v2, `,"subscriptionList":[`+plain+`,{"subscriptionId":"subsc-00000004","subscriptionName":"full","topicName":"news","topicOwner":"alice","msgRetentionSeconds":345600,"protocol":"function","endpoint":"https://10.0.0.8/",`+
 		`"notifyStrategy":"BACKOFF_RETRY","notifyContentFormat":"CLOUDEVENTS","pushSecret":"0123456789abcdef","pushSigned":true,"rateLimit":25,"concurrency":1,"ordered":true,"paused":true,"deadLetterQueueName":"Dead","ca":`+
 		string(appendString(nil, testCA))+`}]`))
 	if v1 == v2 {

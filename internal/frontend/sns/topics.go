@@ -1,7 +1,6 @@
 package sns
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -31,7 +30,7 @@ func (in *createTopicInput) checkName() error {
 }
 
 // settings validates the rest of the input, and returns the settings of the new topic.
-func (in *createTopicInput) settings(limits *api.Limits) (*topicChange, error) {
+func (in *createTopicInput) settings() (*topicChange, error) {
 	if in.DataProtectionPolicy != "" {
 		return nil, invalid("DataProtectionPolicy", "cmq does not support data protection policies.")
 	}
@@ -40,7 +39,7 @@ func (in *createTopicInput) settings(limits *api.Limits) (*topicChange, error) {
 	if err != nil {
 		return nil, err
 	}
-	change.Groups.FIFO, change.MaxMsgSize = &fifo, cmp.Or(change.MaxMsgSize, new(min(maxMessageSize, limits.MaxMsgSize.Max)))
+	change.Groups.FIFO = &fifo
 	change.SNS.Tags, err = readTags(in.Tags)
 	return change, err
 }
@@ -55,7 +54,7 @@ func (c call) createTopic(ctx context.Context, in *createTopicInput) error {
 	if err != nil {
 		return err
 	}
-	change, err := in.settings(c.Limits())
+	change, err := in.settings()
 	if err != nil {
 		return err
 	}
@@ -63,7 +62,6 @@ func (c call) createTopic(ctx context.Context, in *createTopicInput) error {
 	// An existing topic is looked up first, because a lookup is cheaper than a refused change. Many clients create a topic to get its ARN.
 	t.Topic, err = c.Backend().FindTopic(ctx, t.target)
 	if errors.Is(err, api.ErrTopicNotExist) {
-		change.MsgRetentionSeconds = new(int64(api.SafeTopicRetention / time.Second))
 		_, err = c.Backend().CreateTopic(ctx, t.target, change.TopicSettings)
 		if errors.Is(err, api.ErrTopicExists) { // a concurrent request has created it, or another account shares a topic under the name
 			t.Topic, _ = c.Backend().FindTopic(ctx, t.target)

@@ -64,10 +64,6 @@ func (c call) createQueue(ctx context.Context, in *createQueueInput) error {
 	if initial.Groups.FIFO { // as in SQS, its messages need deduplication ids
 		settings.DedupWindowSeconds = new(int64(api.FIFONameDedupWindow.Seconds()))
 	}
-	if settings.MaxMsgSize == nil {
-		settings.MaxMsgSize = new(min(maxMessageSize, c.Limits().MaxMsgSize.Max))
-	}
-	settings.MaxMsgHeapNum = new(c.Limits().MaxMsgHeapNum.Max) // SQS does not limit the backlog
 	// An existing queue is looked up first, because a limit or a dead-letter rule could refuse the creation before its name is checked.
 	existing, err := c.Backend().FindQueue(ctx, target)
 	if errors.Is(err, api.ErrQueueNotExist) {

@@ -35,7 +35,7 @@ async function tagLife(c, topicName) {
   await ok('setTopicAttributes', c.setTopicAttributes({ topicName, maxMsgSize: 131072 }));
   const attributes = await ok('getTopicAttributes', c.getTopicAttributes({ topicName }));
   assert.equal(attributes.maxMsgSize, 131072);
-  assert.equal(attributes.msgRetentionSeconds, 86400);
+  assert.equal(attributes.msgRetentionSeconds, 345600);
   assert.equal(attributes.filterType, 1);
   assert.equal(attributes.msgCount, 0);
   assert.ok(Math.abs(attributes.createTime - now()) < 60 && attributes.lastModifyTime >= attributes.createTime);
