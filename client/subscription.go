@@ -108,7 +108,7 @@ type PushSettings struct {
 	// AwaitedDeadLetter replaces DeadLetter by a queue that need not exist, and has no effect until that queue is created.
 	AwaitedDeadLetter *string `param:"awaitedDeadLetterQueueName,confirmed"`
 	// QueueDelay is for ToQueue. It gives each message the queue's Settings.Delay, counted from its arrival in the queue.
-	// FormatSNS and FormatSNSRaw always do that.
+	// It is on by default. FormatSNS and FormatSNSRaw cannot turn it off.
 	QueueDelay *bool `param:"queueDelay,confirmed"`
 
 	// Headers are added to each HTTP request, such as Authorization or Content-Type. All values but the content type are

@@ -140,7 +140,7 @@ func subscribe(
 		return nil, err
 	}
 	_, err = topic.Subscribe(ctx, name, client.Subscription{
-		Protocol: client.ToQueue, Endpoint: q.Name(), From: from, Push: client.PushSettings{QueueDelay: new(delay > 0)},
+		Protocol: client.ToQueue, Endpoint: q.Name(), From: from,
 	})
 	return q, err
 }

@@ -36,3 +36,17 @@ func (s *TopicSettings) SetDefaults() {
 	s.MaxMsgSize = cmp.Or(s.MaxMsgSize, new(int64(SafeTopicMsgSize)))
 	s.MsgRetentionSeconds = cmp.Or(s.MsgRetentionSeconds, new(int64(SafeTopicRetention/time.Second)))
 }
+
+// SetDefaults completes the settings of a new subscription. The formats of SNS use the queue's delay without a setting.
+func (s *SubscriptionSettings) SetDefaults() {
+	toQueue := s.Protocol != nil && *s.Protocol == ProtocolQueue
+	ofSNS := s.Format != nil && s.Format.OfSNS()
+	if toQueue && !ofSNS {
+		s.QueueDelay = cmp.Or(s.QueueDelay, new(true))
+	}
+}
+
+// DefaultSubscription returns a subscription with the defaults that help texts and forms show.
+func DefaultSubscription() Subscription {
+	return Subscription{Strategy: ExponentialRetry, Format: FormatJSON, Push: PushAttributes{QueueDelay: true}}
+}

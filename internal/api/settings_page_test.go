@@ -32,7 +32,7 @@ func TestSettingsPageIsCurrent(t *testing.T) {
 	}{
 		{"Queue", QueueTable(new(QueueSettings), new(SafeQueueAttributes()), limits)},
 		{"Topic", TopicTable(new(TopicSettings), new(DefaultTopic()), limits)},
-		{"Subscription", SubscriptionTable(new(SubscriptionSettings), &Subscription{Strategy: ExponentialRetry, Format: FormatJSON}, limits)},
+		{"Subscription", SubscriptionTable(new(SubscriptionSettings), new(DefaultSubscription()), limits)},
 	} {
 		fmt.Fprintf(page, "\n## %s settings\n\n| parameter and flag | values | description |\n|---|---|---|\n", section.kind)
 		for i := range section.table {

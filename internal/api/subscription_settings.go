@@ -269,7 +269,7 @@ func filterSettings(s *SubscriptionSettings, p *Subscription) SettingTable {
 		{
 			Name: "queueDelay", Flag: "queue-delay", Type: SwitchSetting, Given: &s.QueueDelay, Value: &p.Push.QueueDelay,
 			Confirmed: true,
-			Usage:     "give messages the delay of the subscribed queue, as the formats sns and sns-raw always do",
+			Usage:     "give messages the delay of the subscribed queue; the formats sns and sns-raw always do that",
 		},
 	}
 }

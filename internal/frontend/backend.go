@@ -387,6 +387,7 @@ func (b *Backend) Subscribe(ctx context.Context, t Target, settings api.Subscrip
 		return 0, err
 	}
 	settings.Endpoint = t.storedEndpoint(settings.Endpoint)
+	settings.SetDefaults()
 	if settings.ReplayFrom != nil {
 		return b.subscribeFrom(ctx, &t, settings)
 	}

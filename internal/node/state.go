@@ -56,6 +56,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	for id := api.NodeID(1); id < table.NextNode() && !out.Shrunk; id++ {
 		out.Shrunk = table.StateOf(id).Removed
 	}
+	out.SkippedDelays = skippedDelays(table)
 	for _, h := range n.sets.All() {
 		out.Sets = append(out.Sets, h.State(ctx, table, view.Sets[h.ID].Leader))
 	}

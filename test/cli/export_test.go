@@ -22,7 +22,7 @@ func TestExportTurnsSwitchesOffButDeletesNoWindowOrHeader(t *testing.T) {
 	url := newHTTPServer(t)
 	mustRun(t, url, "apply", "-f", fileWith(t, `
 queues: {q: }
-topics: {t: {subscriptions: {copy: {queue: q}, hook: {http: "https://a.test/"}}}}`))
+topics: {t: {subscriptions: {copy: {queue: q, queue-delay: false}, hook: {http: "https://a.test/"}}}}`))
 	exported := mustRun(t, url, "export")
 	for _, line := range []string{"sqs-extensions: false", "queue-delay: false", "standard-webhooks: false"} {
 		require.Contains(t, exported, line)

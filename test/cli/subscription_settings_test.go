@@ -21,25 +21,27 @@ func TestCommandsSayThatASubscriptionSkipsTheDelay(t *testing.T) {
 		line    string
 		notices int
 	}{
-		{"subscription create t a --queue q", 0},
+		{"subscription create t a --queue q --queue-delay=false", 0},
 		{"queue create q --delay 90d", 1},
-		{"subscription create t b --queue q", 1},
-		{"subscription create t c --queue q --queue-delay", 0},
+		{"subscription create t b --queue q --queue-delay=false", 0},
+		{"subscription create t c --queue q", 0},
 		{"queue set Q --delay 1h", 2},
 		{"subscription set t a --queue-delay", 0},
-		{"subscription set t c --queue-delay=false", 1},
+		{"subscription set t c --queue-delay=false", 0},
 		{apply("queues: {q: {delay: 1h}}"), 0},
 		{apply("queues: {q: {delay: 2h}}"), 2},
-		{apply("topics: {t: {subscriptions: {a: {queue: q}, b: {queue: q}, d: {queue: q}}}}"), 1},
-		{apply("topics: {t: {subscriptions: {a: {queue: q, queue-delay: false}}}}"), 1},
-		{apply("queues: {q: {delay: 3h}}\ntopics: {t: {subscriptions: {a: {queue: q, queue-delay: true}, b: {queue: q}}}}"), 3},
+		{apply("topics: {t: {subscriptions: {a: {queue: q}, b: {queue: q}, d: {queue: q}}}}"), 0},
+		{apply("topics: {t: {subscriptions: {a: {queue: q, queue-delay: false}}}}"), 0},
+		{apply("queues: {q: {delay: 3h}}\n" +
+			"topics: {t: {subscriptions: {a: {queue: q, queue-delay: true}, b: {queue: q}}}}"), 2},
 		{"queue set q --delay 0s", 0},
 	} {
 		said := r.warnings(step.line)
 		require.Equal(t, step.notices, strings.Count(said, "--queue-delay"), "step %d: %s", i, said)
 	}
 	require.Contains(t, collapseSpaces(r.run("subscription show t a")), "queue delay yes")
-	require.Equal(t, 1, strings.Count(r.run("export"), "queue-delay: true"))
+	require.Equal(t, 2, strings.Count(r.run("export"), "queue-delay: true"), "a and d")
+	require.Equal(t, 2, strings.Count(r.run("export"), "queue-delay: false"), "b and c")
 	r.fails("subscription create t e --http http://hook.test/ --queue-delay", "delivers to a queue")
 }
 
@@ -58,7 +60,7 @@ func TestTraceShowsTheDelayOfAPublishedMessage(t *testing.T) {
 	r.run("topic create t")
 	for queue, flags := range map[string]string{"plain": "--delay 90d", "groups": "--delay 1h --fifo", "prompt": "--delay 0s"} {
 		r.run("queue create " + queue + " " + flags)
-		r.run("subscription create t " + queue + " --queue-delay --queue " + queue)
+		r.run("subscription create t " + queue + " --queue " + queue)
 	}
 	id := strings.TrimSpace(r.run("topic publish t coupon --group g"))
 	var trace string

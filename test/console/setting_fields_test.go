@@ -49,14 +49,14 @@ func TestSkippedQueueDelayIsShownAndCorrected(t *testing.T) {
 	s := open(t).signInWithBothKeys()
 	s.postAccepted("new-queue", "name", "q", "delaySeconds", "1h")
 	s.postAccepted("topics", "name", "t")
-	require.Contains(t, s.postAccepted("topic/t/subscribe", "subscription", "s", "protocol", "queue", "endpoint", "q"), notice)
+	s.postAccepted("topic/t/subscribe", "subscription", "usual", "protocol", "queue", "endpoint", "q")
+	require.NotContains(t, s.page("queue/q"), notice)
+	s.postAccepted("topic/t/subscribe", "subscription", "s", "protocol", "queue", "endpoint", "q", "queueDelay", "false")
 	require.Contains(t, s.page("queue/q"), notice)
 	_, review := s.post("queue/q/settings", "delaySeconds", "2h")
 	require.Contains(t, review, notice)
 	s.confirm("", "topic/t/subscription/s", "queueDelay", "true")
 	require.NotContains(t, s.page("queue/q"), notice)
-	_, review = s.post("topic/t/subscription/s", "queueDelay", "false")
-	require.Contains(t, review, notice)
 }
 
 func TestNewTopicHasTheSizeLimitOfSNS(t *testing.T) {

@@ -84,7 +84,7 @@ func TestDeadLettersOfSubscriptionsKeepTheDeduplicationID(t *testing.T) {
 	})
 }
 
-func TestQueueDelayAppliesOnlyToSubscriptionsOfSNS(t *testing.T) {
+func TestQueueDelayAppliesToEveryFormat(t *testing.T) {
 	withSNS(t, func(t *testing.T, r *snsRig) {
 		fifo := r.ok("CreateTopic", named("f.fifo", "FifoTopic", "true", "ContentBasedDeduplication", "true")...).Result.TopicARN
 		for _, queue := range []string{"raw", "wrapped", "f.fifo", "native"} {
@@ -100,8 +100,7 @@ func TestQueueDelayAppliesOnlyToSubscriptionsOfSNS(t *testing.T) {
 		for _, body := range []string{"1", "2"} {
 			r.ok("Publish", "TopicArn", fifo, "Message", body, "MessageGroupId", "g")
 		}
-		r.sqs.requireCounts("native", "2 0 0")
-		for _, queue := range []string{"raw", "wrapped", "f.fifo"} {
+		for _, queue := range []string{"raw", "wrapped", "f.fifo", "native"} {
 			r.sqs.requireCounts(queue, "0 0 2")
 		}
 		r.advance(62 * time.Second)

@@ -53,6 +53,7 @@ var permittedDifferences = []rule{
 	because("queues and topics from CMQ's API have the defaults of the commands", ``,
 		`(?i)(size: "65536" became "(1048576|262144)"|size: "64K" became "(1M|256K)"|`+
 			`(heapNum|messages): "100000000" became "1000000000"|retentionSeconds: "86400" became "345600")$`),
+	because("a new subscription uses its queue's delay", ``, `(?i)\.queue-?delay: "false" became "true"$`),
 	because("the retention of a failed message restarts", `cmq alarm rule list`, `^\.failed-messages\.advice: `),
 	because("the metric has the name cmq_tcp_unauthenticated too", `GET /metrics`, `cmq_tcp_strangers: is missing$`),
 	because("a receipt handle of SQS is opaque, and the number of its escaped hyphens varies between runs",

@@ -71,8 +71,7 @@ func (v *pageRequest) subscriptionNotices(t *topicHead, name string) []string {
 	if err != nil {
 		return nil
 	}
-	notices := v.smallQueueNotices(row.Subscription, t.MaxMsgSize)
-	return append(notices, v.subscriptionDelayNotices(t, row.Subscription)...)
+	return v.smallQueueNotices(row.Subscription, t.MaxMsgSize)
 }
 
 // stored returns the number of messages to which the retention applies.
@@ -90,18 +89,6 @@ func (v *pageRequest) smallQueueNotices(s *api.Subscription, topicLimit int) []s
 		return nil
 	}
 	return []string{v.t("subscription.smallQueue", formatNumber(topicLimit), q.Name, formatNumber(q.Attributes.MaxMsgSize))}
-}
-
-// subscriptionDelayNotices says if a subscription skips the delay of its queue.
-func (v *pageRequest) subscriptionDelayNotices(t *topicHead, s *api.Subscription) []string {
-	if s.Protocol != api.ProtocolQueue || s.UsesQueueDelay() || strings.Contains(s.Endpoint, "/") {
-		return nil
-	}
-	q, err := v.queueNamed(s.Endpoint)
-	if err != nil || q.Hidden || q.Attributes.Delay == 0 {
-		return nil
-	}
-	return []string{v.t("subscription.skippedDelay", q.Name, t.Name, s.Name)}
 }
 
 // queueDelayNotices names the subscriptions that skip the delay of a queue.

@@ -178,7 +178,9 @@ type subscriptionPage struct {
 }
 
 func (v *pageRequest) newSubscriptionForm(t *topicHead) *form {
-	return v.subscriptionForm(t, &api.Subscription{Strategy: api.ExponentialRetry})
+	s := api.DefaultSubscription()
+	s.Format = "" // its default depends on the protocol
+	return v.subscriptionForm(t, &s)
 }
 
 func (v *pageRequest) subscribePage(t *topicHead) error {
@@ -267,11 +269,6 @@ func (v *pageRequest) setSubscription(t *topicHead) error {
 	}
 	if settings.CA != nil {
 		command += " --ca-file FILE"
-	}
-	if settings.QueueDelay != nil {
-		changed := *s.Subscription
-		changed.Push.QueueDelay = *settings.QueueDelay
-		f.notices = func() []string { return v.subscriptionDelayNotices(t, &changed) }
 	}
 	if f.err == nil && !v.confirming() {
 		if err := v.applySubscriptionTo(v.config.Backend.DryRun(), t.Name+"/"+s.Name, settings); err != nil {

@@ -75,6 +75,9 @@ type State struct {
 	Sets       []Set      `json:"sets"`               // the sets with a replica on this node; ascending
 	Firing     []Firing   `json:"firing,omitempty"`   // by rule
 
+	// SkippedDelays has the subscriptions whose messages do not get the delay that their queue has.
+	SkippedDelays OptOuts `json:"skippedDelays,omitzero"`
+
 	FailingChannels []string `json:"failingChannels,omitempty"` // names of alarm channels that cannot be reached
 
 	FailingIssuers []FailingIssuer `json:"failingIssuers,omitempty"`

@@ -20,16 +20,10 @@ type Subscription struct {
 	client.Subscription
 }
 
-// SkipsDelay reports whether the subscription delivers to a queue without that queue's delay.
-func (s *Subscription) SkipsDelay() bool {
-	stored := api.Subscription{Format: api.Format(s.NotifyContentFormat)}
-	stored.Push.QueueDelay = s.Push.QueueDelay != nil && *s.Push.QueueDelay
-	return s.Protocol == client.ToQueue && !stored.UsesQueueDelay()
-}
-
-// SkippedDelay returns a notice if the subscription's queue has a delay that the subscription skips.
+// SkippedDelay returns a notice if the subscription, which delivers to a queue, skips that queue's delay.
 func (s *Subscription) SkippedDelay(delay time.Duration) []string {
-	if delay == 0 || !s.SkipsDelay() {
+	usesDelay := s.Push.QueueDelay != nil && *s.Push.QueueDelay
+	if usesDelay || api.Format(s.NotifyContentFormat).OfSNS() {
 		return nil
 	}
 	return []string{fmt.Sprintf("queue %s has a delay of %s, but the messages of topic %s can be received at once. "+

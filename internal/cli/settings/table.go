@@ -23,7 +23,7 @@ func TopicTable() api.SettingTable {
 
 // SubscriptionTable is like QueueTable for a subscription.
 func SubscriptionTable() api.SettingTable {
-	defaults := &api.Subscription{Strategy: api.ExponentialRetry, Format: api.FormatJSON}
+	defaults := new(api.DefaultSubscription())
 	return api.SubscriptionTable(new(api.SubscriptionSettings), defaults, new(api.DefaultLimits()))
 }
 

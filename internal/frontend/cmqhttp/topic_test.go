@@ -63,7 +63,7 @@ func TestTopicClients(t *testing.T) {
 			success},
 		{"PHP reads it", "/v2/index.php", "application/x-www-form-urlencoded",
 			"Action=GetSubscriptionAttributes&Nonce=31337&Timestamp=1700000000&RequestClient=SDK_PHP_1.3&SecretId=AKIDtest&SignatureMethod=HmacSHA1&topicName=news&subscriptionName=php&Signature=w%2FmfK4DRo4TuyZL%2Bu5B4IB1Fhhc%3D",
-			`{"code":0,"message":"","requestId":"1","topicOwner":"alice","msgCount":0,"protocol":"queue","protocal":"queue","endpoint":"orders","notifyStrategy":"EXPONENTIAL_DECAY_RETRY","notifyContentFormat":"SIMPLIFIED","createTime":1700000000,"lastModifyTime":1700000000,"filterTag":[],"filterTags":[],"bindingKey":[],"bindindKey":[]}`},
+			`{"code":0,"message":"","requestId":"1","topicOwner":"alice","msgCount":0,"protocol":"queue","protocal":"queue","endpoint":"orders","notifyStrategy":"EXPONENTIAL_DECAY_RETRY","notifyContentFormat":"SIMPLIFIED","createTime":1700000000,"lastModifyTime":1700000000,"filterTag":[],"filterTags":[],"bindingKey":[],"bindindKey":[],"queueDelay":true}`},
 		{"C++ subscribes with lists from 0", "/v2/index.php", "application/x-www-form-urlencoded",
 			"Action=Subscribe&Nonce=846930886&Timestamp=1700000000&RequestClient=SDK_CPP_1.3&SecretId=AKIDtest&SignatureMethod=HmacSHA256&topicName=news&subscriptionName=cpp&notifyStrategy=BACKOFF_RETRY&notifyContentFormat=JSON&endpoint=orders&protocol=queue&filterTag.0=blue%20moon&filterTag.1=green&Signature=Bbn82RmfilSBbNd%2FwGJFnKxJCxzK%2F6lpaYS8wtmMj2c%3D",
 			`{"code":0,"message":"","requestId":"1","subscriptionId":"subsc-00000005"}`},

@@ -22,7 +22,7 @@ func unprotected(nodes []*nodeStatus) []Finding {
 	}
 	return slices.Concat(judgeUpgrade(states), judgeReplicationFactor(states), judgeZones(states),
 		noticeSaturatedLinks(states), noticeMemory(states), judgeOpenRules(states), noticeOptionalTLS(states),
-		noticeWeakKey(states), noticeIneffective(states))
+		noticeWeakKey(states), noticeIneffective(states), noticeOptOuts(states))
 }
 
 // newestMetadata returns the state of the node with the newest metadata among those that match, or nil if none matches.

@@ -30,11 +30,7 @@ func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, to
 	if s.Protocol != client.ToQueue {
 		return
 	}
-	queue, err := c.Queue(s.Endpoint).Attributes(ctx)
-	if err == nil {
-		named := notice.Subscription{Topic: topic, Name: name, Subscription: s.Subscription}
-		printNotices(a, named.SkippedDelay(queue.Delay))
-	}
+	_, err = c.Queue(s.Endpoint).Attributes(ctx)
 	if errors.Is(err, client.ErrQueueNotExist) {
 		create := "cmq queue create " + s.Endpoint
 		if api.HasFIFOSuffix(s.Endpoint) {
