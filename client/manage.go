@@ -40,7 +40,7 @@ type Settings struct {
 	FIFO                *bool          `param:"fifo,checked"`                 // each group is delivered in order, one message at a time; cannot be changed later
 	MaxInFlightPerGroup *int           `param:"maxInFlightPerGroup,checked"`  // maximum number of locked messages of each group, in a queue that is not FIFO
 	MaxGroups           *int           `param:"maxGroups,checked"`            // groups that each shard schedules separately; further groups are combined
-	DedupWindow         *time.Duration `param:"dedupWindowSeconds,checked"`   // how long a deduplication id is remembered; up to 24 h
+	DedupWindow         *time.Duration `param:"dedupWindowSeconds,checked"`   // how long a deduplication id is remembered; up to 24 h; 5 min in a new FIFO queue
 	DedupByContent      *bool          `param:"dedupByContent,checked"`       // a message without a deduplication id gets the SHA-256 of its body as its id
 	DedupPerGroup       *bool          `param:"dedupPerGroup,checked"`        // equal deduplication ids in different groups are different messages
 	MaxDedupIDs         *int           `param:"maxDedupIds,checked"`          // deduplication ids that each shard remembers; see ErrDedupFull

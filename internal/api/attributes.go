@@ -310,7 +310,7 @@ func appendAddedSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l
 			Name: "dedupWindowSeconds", Flag: "dedup-window", Type: SecondsSetting, Given: &s.DedupWindowSeconds, Value: &a.Dedup.Window,
 			Range: l.DedupWindowSeconds, Section: GroupSection,
 			Usage: "time after a send in which a message with the same deduplication id is not stored again, up to 24h; 0s turns deduplication off, " +
-				"or means 5m if the queue's name ends with .fifo",
+				"unless the name ends with .fifo; a new FIFO queue has 5m by default",
 		},
 		{
 			Name: "maxDedupIds", Flag: "max-dedup-ids", Given: &s.MaxDedupIDs, Value: &a.Dedup.MaxIDs,
@@ -330,7 +330,7 @@ func appendAddedSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l
 		{
 			Name: "dedupIdOptional", Flag: "dedup-id-optional", Type: SwitchSetting, Given: &s.DedupIDOptional, Value: &a.DedupIDOptional,
 			Section: GroupSection, Confirmed: true,
-			Usage: "let SQS clients omit the deduplication id in a FIFO queue with --dedup-window; it is turned on if only the name NAME.fifo gives the window",
+			Usage: "let SQS clients omit the deduplication id in a FIFO queue with --dedup-window; it is turned on with the default window",
 		},
 		{
 			Name: "paused", Flag: "paused", Type: SwitchSetting, Given: &s.Paused, Value: &a.Paused, Confirmed: true,

@@ -41,24 +41,26 @@ const (
 	DefaultMaxRetryDelay = 15 * time.Minute
 )
 
-// FIFONameDedupWindow is the deduplication window of a queue whose name ends with FIFOSuffix, unless it has chosen another. SQS clients
-// rely on it.
-const FIFONameDedupWindow = 5 * time.Minute
+// FIFODedupWindow is the default deduplication window of a FIFO queue. SQS clients rely on it.
+const FIFODedupWindow = 5 * time.Minute
 
-// KeepDeduplication gives a queue whose name ends with FIFOSuffix its default window, if the settings would leave it without one.
-// Its owner has not asked for a window, so its producers need not send ids.
+// KeepDeduplication gives the default window to a new FIFO queue whose settings have none. A queue whose name ends with
+// FIFOSuffix also gets it in place of 0, even in a change. The owner has not asked for a window, so the producers need
+// not send ids.
 func (s *QueueSettings) KeepDeduplication(name string, isNew bool) {
-	window := s.DedupWindowSeconds
-	keepsWindow := window == nil && !isNew
-	getsWindow := window != nil && *window > 0
-	if !HasFIFOSuffix(name) || keepsWindow || getsWindow {
+	window, hasSuffix := s.DedupWindowSeconds, HasFIFOSuffix(name)
+	isFIFO := hasSuffix || (s.Groups.FIFO != nil && *s.Groups.FIFO)
+	needsDefault := isNew && isFIFO && window == nil
+	replacesZero := hasSuffix && window != nil && *window <= 0
+	if !needsDefault && !replacesZero {
 		return
 	}
-	s.DedupWindowSeconds = new(int64(FIFONameDedupWindow / time.Second))
+	s.DedupWindowSeconds = new(int64(FIFODedupWindow / time.Second))
 	if s.DedupIDOptional == nil {
 		s.DedupIDOptional = new(true)
 	}
-	if s.Shards > 1 { // the group decides the shard, so no shard can compare the ids of different groups
+	// The group decides the shard, so no shard can compare the ids of different groups.
+	if s.Shards > 1 && (hasSuffix || s.Groups.DedupPerGroup == nil) {
 		s.Groups.DedupPerGroup = new(true)
 	}
 }

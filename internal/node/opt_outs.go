@@ -19,3 +19,13 @@ func skippedDelays(table *meta.Table) (list adminapi.OptOuts) {
 	}
 	return list
 }
+
+// fifoWithoutWindow returns adminapi.State.FIFOWithoutWindow.
+func fifoWithoutWindow(table *meta.Table) (list adminapi.OptOuts) {
+	for _, q := range table.AllQueues() {
+		if q.Attributes.Groups.FIFO && q.Attributes.Dedup.Window == 0 {
+			list.Add(adminapi.OptOut{Account: q.Owner, Queue: q.Name, Shards: len(q.Shards)})
+		}
+	}
+	return list
+}

@@ -57,6 +57,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		out.Shrunk = table.StateOf(id).Removed
 	}
 	out.SkippedDelays = skippedDelays(table)
+	out.FIFOWithoutWindow = fifoWithoutWindow(table)
 	for _, h := range n.sets.All() {
 		out.Sets = append(out.Sets, h.State(ctx, table, view.Sets[h.ID].Leader))
 	}

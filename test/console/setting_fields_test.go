@@ -124,3 +124,14 @@ func TestFormRefusesValuesWithoutEffect(t *testing.T) {
 		require.Contains(t, page, "would have no effect")
 	}
 }
+
+func TestNewFIFOQueueHasAWindowUnlessTheFormSaysZero(t *testing.T) {
+	s := open(t).signInWithBothKeys()
+	s.postAccepted("new-queue", "name", "usual", "fifo", "true", "dedupWindowSeconds", "")
+	s.postAccepted("new-queue", "name", "off", "fifo", "true", "dedupWindowSeconds", "0s")
+	for name, minutes := range map[string]float64{"usual": 5, "off": 0} {
+		at, err := s.client.Queue(name).Attributes(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, minutes, at.DedupWindow.Minutes(), name)
+	}
+}

@@ -143,7 +143,7 @@ func TestSQSPriorityOfAnotherTypeIsRefusedForItsType(t *testing.T) {
 func TestSQSExtensionsRefuseAnIDThatAFIFOQueueWouldIgnore(t *testing.T) {
 	withSQS(t, func(t *testing.T, r *sqsRig) {
 		const group = `"MessageGroupId":"g"`
-		r.cmq().ok("CreateQueue", "queueName=ordered", "fifo=true")
+		r.cmq().ok("CreateQueue", "queueName=ordered", "fifo=true", "dedupWindowSeconds=0")
 		r.ok("SendMessage", sendWith, "ordered", group+","+sameID)
 		r.extend("ordered")
 		refusal := r.fails("400 InvalidParameterValue", "SendMessage", sendWith, "ordered", group+","+sameID)

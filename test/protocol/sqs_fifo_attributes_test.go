@@ -72,7 +72,7 @@ func TestSQSNamesOfFIFOQueues(t *testing.T) {
 // Such a queue has no suffix, may have no deduplication window, and may have messages without a group id.
 func TestSQSFIFOQueueOfACMQClient(t *testing.T) {
 	withSQS(t, func(t *testing.T, r *sqsRig) {
-		r.cmq().ok("CreateQueue", "queueName=orders", "fifo=true")
+		r.cmq().ok("CreateQueue", "queueName=orders", "fifo=true", "dedupWindowSeconds=0")
 		require.Equal(t, "true false queue perQueue", r.fifoAttributes("orders"))
 		r.cmq().ok("SendMessage", "queueName=orders", "msgBody=plain")
 		r.sendTo("orders", "g", "a")

@@ -29,8 +29,14 @@ func (v *pageRequest) queueForm(q *api.Queue) *form {
 	if awaited := a.SQS.Awaited; awaited.Queue != "" {
 		target.Now, target.Hint, receives.Now = awaited.Queue, v.t("dead.awaited", awaited.Queue), strconv.Itoa(awaited.MaxReceiveCount)
 	}
+	groups := section(v.t("groups.settings"), api.GroupSection)
+	for _, item := range groups.Fields {
+		if q.ID == 0 && item.Name == "dedupWindowSeconds" {
+			item.Now = "" // the default depends on the queue's type, and 0 is a choice
+		}
+	}
 	return v.form(section(v.t("tab.messages"), api.GeneralSection), group{v.t("load.dead"), []*field{target, receives, age}},
-		section(v.t("groups.settings"), api.GroupSection), section(v.t("tab.transactions"), api.TransactionSection), v.sitePolicy(a.Site.Mode),
+		groups, section(v.t("tab.transactions"), api.TransactionSection), v.sitePolicy(a.Site.Mode),
 		section(v.t("settings.metadata"), api.MetadataSection))
 }
 

@@ -12,6 +12,7 @@ type OptOut struct {
 	Queue        string `json:"queue"`
 	Topic        string `json:"topic,omitempty"`
 	Subscription string `json:"subscription,omitempty"` // of Topic, to Queue
+	Shards       int    `json:"shards,omitempty"`       // of Queue, in an entry without Subscription
 }
 
 // maxOptOuts limits the size of a node's state.

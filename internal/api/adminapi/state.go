@@ -77,6 +77,8 @@ type State struct {
 
 	// SkippedDelays has the subscriptions whose messages do not get the delay that their queue has.
 	SkippedDelays OptOuts `json:"skippedDelays,omitzero"`
+	// FIFOWithoutWindow has the FIFO queues that do not deduplicate.
+	FIFOWithoutWindow OptOuts `json:"fifoWithoutWindow,omitzero"`
 
 	FailingChannels []string `json:"failingChannels,omitempty"` // names of alarm channels that cannot be reached
 

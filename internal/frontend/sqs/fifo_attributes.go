@@ -70,7 +70,7 @@ func (change *attributeChange) readFIFO(given map[string]string, current *api.Qu
 	change.Groups = api.GroupSettings{FIFO: fifo, DedupByContent: byContent, DedupPerGroup: perGroup}
 	// A FIFO queue that was created through CMQ's API may have no window.
 	if current.Dedup.Window == 0 && (byContent != nil && *byContent || perGroup != nil && *perGroup) {
-		change.DedupWindowSeconds = new(int64(api.FIFONameDedupWindow.Seconds()))
+		change.DedupWindowSeconds = new(int64(api.FIFODedupWindow.Seconds()))
 	}
 	if highThroughput != nil {
 		stored[throughputAttribute] = ""

@@ -55,7 +55,8 @@ func (in *messageInput) keys(a *api.QueueAttributes) (keys api.MessageKeys, _ er
 	if in.GroupID != nil {
 		keys.GroupID = *in.GroupID
 	}
-	// A FIFO queue whose name does not end with .fifo may have no window, and then refuses ids. Many clients always send an id.
+	// A FIFO queue whose name does not end with .fifo may have turned its window off, and then refuses ids.
+	// Many clients always send an id.
 	if in.DeduplicationID != nil && a.Dedup.Window > 0 {
 		keys.DedupID = *in.DeduplicationID
 	}

@@ -62,7 +62,7 @@ func (c call) createQueue(ctx context.Context, in *createQueueInput) error {
 		}
 	}
 	if initial.Groups.FIFO { // as in SQS, its messages need deduplication ids
-		settings.DedupWindowSeconds = new(int64(api.FIFONameDedupWindow.Seconds()))
+		settings.DedupWindowSeconds = new(int64(api.FIFODedupWindow.Seconds()))
 	}
 	// An existing queue is looked up first, because a limit or a dead-letter rule could refuse the creation before its name is checked.
 	existing, err := c.Backend().FindQueue(ctx, target)

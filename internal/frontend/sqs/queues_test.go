@@ -38,7 +38,7 @@ func TestFIFONameWithoutWindowStartsToDeduplicate(t *testing.T) {
 	require.NoError(t, err)
 	const send = `{"QueueUrl":"old.fifo","MessageBody":"x","MessageGroupId":"g","MessageDeduplicationId":"d"}`
 	require.Equal(t, r.ok("SendMessage", send), r.ok("SendMessage", send), "a duplicate gets the id of its original")
-	require.Equal(t, api.FIFONameDedupWindow, r.fake.KnownQueue("1", "old.fifo").Attributes.Dedup.Window)
+	require.Equal(t, api.FIFODedupWindow, r.fake.KnownQueue("1", "old.fifo").Attributes.Dedup.Window)
 
 	const withoutID = `{"QueueUrl":%q,"MessageBody":"x","MessageGroupId":"g"}`
 	require.NotEqual(t, r.ok("SendMessage", withoutID, "old.fifo"), r.ok("SendMessage", withoutID, "old.fifo"), "it accepts what it has accepted")

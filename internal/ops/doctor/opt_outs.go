@@ -20,7 +20,17 @@ func noticeOptOuts(states []*adminapi.State) (list []Finding) {
 			"To delay them, run with a key of that account: cmq subscription set " + name + " --queue-delay"})
 	}
 	list = append(list, noticeUnlisted(s.SkippedDelays, "subscription skips", "subscriptions skip", "a delay")...)
-	return list
+	for _, v := range s.FIFOWithoutWindow.First {
+		// Without --dedup-id-optional, SQS would refuse the sends that have no id.
+		command := "cmq queue set " + v.Queue + " --dedup-window 5m --dedup-id-optional"
+		if v.Shards > 1 {
+			command += " --dedup-per-group"
+		}
+		list = append(list, Finding{Notice, fmt.Sprintf("account %s, queue %s", v.Account, v.Queue),
+			"this FIFO queue does not deduplicate", "A repeated send is stored again, even with the same id.",
+			"Unless its senders reuse ids for different messages, run with a key of that account: " + command})
+	}
+	return append(list, noticeUnlisted(s.FIFOWithoutWindow, "FIFO queue has", "FIFO queues have", "no window")...)
 }
 
 // noticeUnlisted counts the entries for which the list had no room.
