@@ -54,6 +54,9 @@ type Reply struct {
 	Prepared []Prepared
 
 	ReadyPriorities PrioritySet // Receive: the priorities of which the shard has more messages; empty if it is not known
+
+	// Discarded is set if a Publish has new messages, and no subscription or rewind window has stored any of them.
+	Discarded bool
 }
 
 // RefusalToError turns the refusal in a reply into an error.

@@ -377,8 +377,8 @@ type Publish struct {
 	// AllowUnmatched lets the call succeed for messages that match no subscription. They get ids, and are not kept.
 	AllowUnmatched bool `json:",omitempty"`
 	Unordered      bool `json:"-"` // as in Send
-	// AllowFiltered is AllowUnmatched only for a topic with a confirmed subscription. Only the router reads it.
-	AllowFiltered bool `json:"-"`
+	// AllowFiltered is AllowUnmatched for some topics. Only the router reads it.
+	AllowFiltered FilteredRule `json:"-"`
 
 	// The router sets the following fields from the topic's metadata.
 
@@ -388,6 +388,16 @@ type Publish struct {
 	FIFO                bool `json:",omitempty"` // TopicGroups.FIFO; every message then has a group id and a deduplication id
 	DedupPerGroup       bool `json:",omitempty"` // TopicGroups.DedupPerGroup
 }
+
+// FilteredRule says when a publish succeeds although every filter rejects its messages.
+type FilteredRule uint8
+
+// The rules. Each needs a topic with a confirmed subscription.
+const (
+	FilteredNever       FilteredRule = iota
+	FilteredIfUnwanted               // unless a subscription is pending, or all need a tag and there is none
+	FilteredIfConfirmed              // without further conditions
+)
 
 // AgentHeartbeat tells set 0 that a member of a group (see AgentGroup) is connected. Reply: Members and MembersComplete.
 type AgentHeartbeat struct {

@@ -190,6 +190,8 @@ func (m *Machine) stored(c *Call, index uint64, r *broker.Result) {
 		}
 	}
 	res.Reply.IDs, res.Reply.Duplicates = ids[:r.N], uint64(r.Duplicates)
+	// A node or site below this level could not read the reply.
+	res.Reply.Discarded = r.Discarded && m.sharedLevel() >= api.FeatureFilteredPosts
 	c.finish(&res.Result, nil)
 }
 

@@ -49,14 +49,32 @@ func (c *call) publish(ctx context.Context, publish *api.Publish) (*api.Reply, e
 // allowFiltered returns the call that carries out Publish.AllowFiltered at the topic's set. With AllowUnmatched, a set
 // still refuses a topic without subscriptions, but would discard the messages if no subscription is confirmed.
 func allowFiltered(table Table, t *api.Topic, publish *api.Publish) *api.Publish {
-	if !publish.AllowFiltered {
+	if publish.AllowFiltered == api.FilteredNever {
 		return publish
 	}
-	allowed := *publish
-	allowed.AllowUnmatched = slices.ContainsFunc(table.Subscriptions(t.ID), func(s *api.Subscription) bool {
-		return s.SNS.Confirmation.State == api.Confirmed
-	})
+	allowed, subscriptions := *publish, table.Subscriptions(t.ID)
+	allowed.AllowUnmatched = slices.ContainsFunc(subscriptions, isConfirmed)
+	if publish.AllowFiltered == api.FilteredIfUnwanted && mayBeWanted(t, subscriptions, &publish.Publication) {
+		allowed.AllowUnmatched = false
+	}
 	return &allowed
+}
+
+func isConfirmed(s *api.Subscription) bool { return s.SNS.Confirmation.State == api.Confirmed }
+
+// mayBeWanted reports whether a message could lack a match for another reason than a subscriber's choice: its
+// subscription is not confirmed yet, or the sender has forgotten the tag. For a missing routing key, see unpublishable.
+func mayBeWanted(t *api.Topic, subscriptions []*api.Subscription, p *api.Publication) bool {
+	lacksTag := t.Filter == api.FilterTags && len(p.Tags) == 0
+	for _, s := range subscriptions {
+		if s.SNS.Confirmation.State == api.PendingConfirmation {
+			return true
+		}
+		if isConfirmed(s) && len(s.Tags) == 0 {
+			lacksTag = false
+		}
+	}
+	return lacksTag
 }
 
 // publishToCurrentTopic publishes to a topic from a synchronized table, whether or not the topic has subscriptions.

@@ -195,7 +195,7 @@ func TestUnmatchedPublishWithAStaleTable(t *testing.T) {
 func TestFilteredPublishNeedsASubscriptionEvenWithAStaleTable(t *testing.T) {
 	onCluster(t, func(t *testing.T, c *cluster) {
 		publish := func() error {
-			_, err := c.start(3, "news", &api.Publish{Bodies: bodies("x"), AllowFiltered: true})
+			_, err := c.start(3, "news", &api.Publish{Bodies: bodies("x"), AllowFiltered: api.FilteredIfConfirmed})
 			return err
 		}
 		c.nodes[3].fallBehind()

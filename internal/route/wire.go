@@ -249,6 +249,7 @@ func taggedReplyFields(t *api.Tags, p *api.Reply) {
 	for i := 0; uncounted && i < len(p.Messages); i++ {
 		t.Form.Duration(&p.Messages[i].Uncounted)
 	}
+	t.Flag(12, api.FeatureFilteredPosts, &p.Discarded)
 }
 
 func flag(f *codec.Form, v *bool) bool {

@@ -377,3 +377,8 @@ func TestBytesOfUncountedTime(t *testing.T) {
 	reply := &api.Reply{Messages: []api.Message{{ID: 3, Uncounted: 4 * time.Second}}}
 	golden.Bytes(t, "reply with uncounted time", versionTagged, encodeAnswer(new(api.Receive), reply, nil))
 }
+
+func TestBytesOfADiscardedPublish(t *testing.T) {
+	reply := &api.Reply{IDs: []api.MsgID{3}, Discarded: true}
+	golden.Bytes(t, "reply to a discarded publish", versionTagged, encodeAnswer(new(api.Publish), reply, nil))
+}

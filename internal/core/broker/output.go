@@ -36,6 +36,8 @@ type Result struct {
 	// replicas of earlier releases compare.
 	Restored int64
 
+	Discarded bool // Publish: see api.Reply.Discarded
+
 	Next *command.LaneSeq // ChangeFailed: where to continue after its N messages; nil at the end
 
 	Shipped       api.ShardID // the placement unit whose copy or mirror must also apply the operation; 0: none

@@ -44,6 +44,7 @@ func (b *Broker) publish(op *command.Op, c *api.Publish, r *Result, out *Output)
 		return
 	}
 	r.FirstSlot, r.N = op.First, op.N
+	r.Discarded = b.offered > 0 && len(b.shares)+len(b.kept) == 0
 	b.markShipped(ownership, r, out)
 	b.recordNewestID(ownership, op)
 	b.countPublish(op)

@@ -22,12 +22,15 @@ type call struct {
 	key     credentials   // may point into request
 	name    string        // of the queue or topic
 	result  success
+
+	filtered api.FilteredRule // of a publish
 }
 
 // success is the body of a response with status 200.
 type success struct {
-	ID        string `json:"msgId"`
+	ID        string `json:"msgId,omitempty"`
 	Duplicate bool   `json:"duplicate,omitempty"` // ID is that of the first message with the same deduplication id
+	Filtered  bool   `json:"filtered,omitempty"`  // every filter has rejected the message, and it was not stored
 }
 
 // run sets c.Err to the outcome of a step.
@@ -87,7 +90,10 @@ func (c *call) serve() error {
 		return err
 	}
 	return c.Start(c.config.Backend, target, message, func(reply *api.Reply) error {
-		c.result = success{strconv.FormatUint(uint64(reply.IDs[0]), 10), reply.Duplicates > 0}
+		c.result = success{strconv.FormatUint(uint64(reply.IDs[0]), 10), reply.Duplicates > 0, reply.Discarded}
+		if reply.Discarded && c.filtered != api.FilteredIfConfirmed { // unmatched=accept promises an id
+			c.result.ID = ""
+		}
 		return nil
 	})
 }

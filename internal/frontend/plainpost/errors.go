@@ -110,7 +110,7 @@ func (c *call) textOf(refusal *api.Error) string {
 			continue
 		}
 		if refusal.Is(api.ErrNoMatch) {
-			details += "; to get status 200 instead, add unmatched=accept to the URL (the topic needs a confirmed subscription)"
+			details += c.noMatchAdvice()
 		}
 		return plain.text + details
 	}
@@ -118,6 +118,17 @@ func (c *call) textOf(refusal *api.Error) string {
 		return refusal.Text + "; give the group id as group=ID in the URL, and the deduplication id as Idempotency-Key"
 	}
 	return refusal.Text
+}
+
+// noMatchAdvice says why a message that no subscription took has not got status 200.
+func (c *call) noMatchAdvice() string {
+	if c.filtered == api.FilteredNever {
+		return "; to get status 200 instead, put unmatched=accept in the URL (the topic needs a confirmed subscription)"
+	}
+	if c.filtered == api.FilteredIfConfirmed {
+		return "; no subscription is confirmed"
+	}
+	return "; either a subscription is not confirmed, or every subscription needs a tag: add tag=TAG to the URL"
 }
 
 // kind returns "queue" or "topic".

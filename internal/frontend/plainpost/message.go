@@ -31,9 +31,10 @@ func (c *call) message(to frontend.Target) (api.Call, error) {
 	if c.Action == frontend.SendMessage {
 		return &api.Send{Bodies: bodies, Attributes: attributes, Delay: o.delay, Unordered: true}, nil
 	}
+	c.filtered = o.filtered
 	publication := api.Publication{Tags: frontend.CopyStrings(o.tags), RoutingKey: string(o.routingKey)}
 	return &api.Publish{
-		Bodies: bodies, Attributes: attributes, Publication: publication, Unordered: true, AllowFiltered: o.acceptUnmatched,
+		Bodies: bodies, Attributes: attributes, Publication: publication, Unordered: true, AllowFiltered: o.filtered,
 	}, nil
 }
 

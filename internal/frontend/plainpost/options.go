@@ -21,7 +21,7 @@ type options struct {
 	routingKey []byte
 	keep       []string // names of headers
 
-	acceptUnmatched bool
+	filtered api.FilteredRule // from the parameter unmatched
 }
 
 // parameters lists the names that the URL of a queue and of a topic may have.
@@ -38,6 +38,9 @@ func (c *call) readOptions() (o options, err error) {
 	params, err := httpcall.ParseForm(nil, c.request.Query, "uri", maxParameters)
 	if err != nil {
 		return o, errOption("the query must have at most %d URL-encoded parameters", maxParameters)
+	}
+	if c.config.Backend.SharedLevel() >= api.FeatureFilteredPosts {
+		o.filtered = api.FilteredIfUnwanted
 	}
 	known, given := parameters[c.kind()], map[string]bool{}
 	for _, p := range params {
@@ -84,10 +87,14 @@ func (o *options) set(name string, value []byte, limits *api.Limits) error {
 			return errOption("routing-key must be a text of up to %d bytes and %d dots", limits.KeyLength, limits.KeyDots)
 		}
 	case "unmatched":
-		if string(value) != "accept" {
-			return errOption("unmatched can only be accept; without it, a message that no filter matches is refused")
+		switch string(value) {
+		case "accept":
+			o.filtered = api.FilteredIfConfirmed
+		case "refuse":
+			o.filtered = api.FilteredNever
+		default:
+			return errOption("unmatched can only be accept or refuse")
 		}
-		o.acceptUnmatched = true
 	case "keep":
 		return o.addKept(string(value))
 	}

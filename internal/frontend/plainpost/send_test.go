@@ -93,7 +93,7 @@ func TestPublishSucceedsOnlyIfASubscriptionGetsTheMessage(t *testing.T) {
 	require.Equal(t, "422 no_subscription", r.post(toTopic, "x").outcome())
 	r.cmq("Subscribe", "topicName=t", "subscriptionName=paid", "protocol=queue", "endpoint=q", "filterTag.1=paid",
 		"notifyContentFormat=SIMPLIFIED")
-	require.Equal(t, "422 no_match", r.post(toTopic+"?tag=new", "x").outcome())
+	require.Equal(t, "422 no_match", r.post(toTopic+"?tag=new&unmatched=refuse", "x").outcome())
 	require.Equal(t, "200", r.post(toTopic+"?tag=new&tag=paid&keep=X-Signature", "order", "X-Signature: s").outcome())
 	messages, err := r.fake.Receive(t.Context(), "1", "q", 1, new(30*time.Second), 0)
 	require.NoError(t, err)
@@ -103,7 +103,7 @@ func TestPublishSucceedsOnlyIfASubscriptionGetsTheMessage(t *testing.T) {
 	r.cmq("CreateTopic", "topicName=routed", "filterType=2")
 	r.cmq("Subscribe", "topicName=routed", "subscriptionName=eu", "protocol=queue", "endpoint=q", "bindingKey.1=eu.*",
 		"notifyContentFormat=SIMPLIFIED")
-	require.Equal(t, "422 no_match", r.post("/topics/routed/messages?routing-key=us.paid", "x").outcome())
+	require.Equal(t, "422 no_match", r.post("/topics/routed/messages?routing-key=us.paid&unmatched=refuse", "x").outcome())
 	require.Equal(t, "200", r.post("/topics/routed/messages?routing-key=eu.paid", "x").outcome())
 }
 

@@ -129,7 +129,7 @@ func TestPlainPostWorksAtBothSitesAndWithARole(t *testing.T) {
 	})
 }
 
-func TestUnmatchedIsRecommendedAndCountsAsFiltered(t *testing.T) {
+func TestAcceptedPostWithoutATagCountsAsFiltered(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		c := nodetest.Start(t, 3, nodetest.AllowLoopback)
 		c.AwaitNewestLevel()
@@ -152,7 +152,7 @@ func TestUnmatchedIsRecommendedAndCountsAsFiltered(t *testing.T) {
 			require.NoError(t, json.NewDecoder(response.Body).Decode(&body))
 			return body.Message
 		}
-		require.Contains(t, refusal(), "unmatched=accept")
+		require.Contains(t, refusal(), "add tag=TAG")
 
 		got, _ := plainPost(t, url+"?unmatched=accept", key)
 		require.Equal(t, "200", got)
