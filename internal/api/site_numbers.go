@@ -80,3 +80,9 @@ func (s *Sites) RecordBlock(site SiteID, block IndexBlock) bool {
 	all[site], s.ReachedBlocks = block, all
 	return true
 }
+
+// IndexOffsets is the number of places at which the logs of a new cluster can begin. The place is chosen at random, so
+// that the receivers of pushes do not get the message ids of an earlier cluster again. Two logs of n entries overlap
+// with a probability of about 2n/IndexOffsets. The highest place takes four of about 250 IndexIncrements, and lies far
+// below AssumedBlock.
+const IndexOffsets = 1 << 34

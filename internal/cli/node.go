@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"math/rand/v2"
 	"net/http/pprof"
 	"sync"
 
@@ -136,6 +137,7 @@ func StartNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 		Zone:         c.Node.Zone,
 		Site:         site,
 		FirstBlock:   firstBlock,
+		IndexOffset:  randomIndexOffset(firstBlock),
 		SiteName:     c.Site.Name,
 
 		TestServer: node.TestServer{AnyAWSKey: o.AnyAWSKey, TCPNeedsKey: o.TCPNeedsKey, KeyOpensConsole: o.KeyOpensConsole},
@@ -172,4 +174,13 @@ func siteLink(o *servercmd.NodeOptions) node.Link {
 		l.Configured = cmp.Or(o.Config.Site.Advertise, o.Config.Site.Addr)
 	}
 	return l
+}
+
+// randomIndexOffset chooses where the message ids of a new cluster begin. A site number above 9 already moves them
+// beyond those of the former sites, and an offset would use up hundreds of such numbers.
+func randomIndexOffset(first api.IndexBlock) uint64 {
+	if first > 0 {
+		return 0
+	}
+	return rand.Uint64N(api.IndexOffsets)
 }

@@ -103,6 +103,8 @@ type Config struct {
 	TurnThreshold int64
 	// MaxRate is the maximum number of messages that the leader stores per second. 0 means no limit.
 	MaxRate int
+	// IndexOffset is datadir.Identity.IndexOffset. The log has begun there, so those indexes were not skipped.
+	IndexOffset uint64
 	// ExportBytes is the approximate size of one Export reply or replication request. 0 means exportBytes.
 	ExportBytes int
 	// PageRanges is the number of ranges or lanes on one page of what a mirror or a copy has. 0 means pageRanges.

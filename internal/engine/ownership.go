@@ -22,7 +22,7 @@ func (m *Machine) SkipNumbers(gap api.NumberGap) { m.b.SkipNumbers(gap) }
 // A recovery without current metadata cannot create the shards that the set has opened in its lost history. So once the
 // log has skipped indexes, a new shard derives its first number from the index.
 func (m *Machine) usedTransfers(call *api.OpenShard) uint64 {
-	if call.Attributes.Site.Home == 0 && m.b.Index() >= api.IndexIncrement {
+	if call.Attributes.Site.Home == 0 && m.b.Index() >= m.cfg.IndexOffset+api.IndexIncrement {
 		return m.b.Index() * api.CountersPerEntry
 	}
 	if call.Subscriber == nil {

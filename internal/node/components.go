@@ -235,6 +235,7 @@ func (n *Node) buildMembership() {
 		Self: o.ID, Cluster: o.Cluster, Version: o.Version, Seeds: o.Nodes, Join: o.Join, AvoidSecondCluster: o.AvoidSecondCluster && o.Peer != nil,
 		Zone: o.Zone, Site: o.Site, FirstBlock: o.FirstBlock, Key: o.Key, KeyIDAt: o.KeyIDAt, Encryption: o.Storage.encryptionMode(),
 		CheckKey:          o.CheckFirstKey,
+		IndexOffset:       o.IndexOffset,
 		ReplicationFactor: max(o.Replicas, api.DefaultReplicas),
 		Identity:          n.identity, Network: n.network, Replicas: n.sets, Hosting: n.hosting, Meta: n.meta,
 		Health: &n.health, Fail: n.fail, Clock: n.clock, Logger: n.log,

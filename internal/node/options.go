@@ -58,6 +58,8 @@ type Options struct {
 	FirstBlock api.IndexBlock // where the logs of the data sets begin, also fixed at bootstrap; see api.SiteOfNumber
 	SiteName   string         // "site-" and the number if empty
 	Key        api.AccessKey
+	// IndexOffset becomes datadir.Identity.IndexOffset if this node creates the cluster.
+	IndexOffset uint64
 	// KeyIDAt and KeySecretAt name the sources of Key's ID and secret, for messages. Empty means "the configuration".
 	KeyIDAt, KeySecretAt string
 	// CheckFirstKey returns an error if a new cluster must not begin with Key. It is nil for development and tests,

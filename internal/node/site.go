@@ -28,8 +28,10 @@ func (n *Node) newSiteService() *site.Service {
 			LinkAddr: linkAddr(&n.opt.Link, func() *datadir.IdentityStore { return n.identity }, n.log),
 		},
 		Sets: local.Sets{
-			Leader:     n.sets.Leader,
-			FirstIndex: n.opt.FirstBlock.Start() + hosting.BootIndex,
+			Leader: n.sets.Leader,
+			FirstIndex: func() uint64 {
+				return n.opt.FirstBlock.Start() + n.identity.Load().IndexOffset + hosting.BootIndex
+			},
 			Replicas: func(yield func(local.Replica) bool) {
 				for _, h := range n.sets.All() {
 					if h.Service != nil && !yield(local.Replica{Set: h.ID, Host: h.Host, Machine: h.Service.Machine}) {

@@ -131,7 +131,8 @@ func (h *maintenanceHandlers) getBackupInfo(ctx context.Context, _ url.Values) (
 	}
 	info := adminapi.BackupInfo{
 		Name: h.Cluster, ID: id.ID.String(), Stamp: id.Stamp.String(), Level: table.Level(), FirstBlock: id.FirstBlock, Protections: h.Protections(),
-		Encrypted: h.anyNodeEncrypts(ctx), EncryptsResponses: true,
+		IndexOffset: id.IndexOffset,
+		Encrypted:   h.anyNodeEncrypts(ctx), EncryptsResponses: true,
 	}
 	for _, s := range table.Sets() {
 		info.Sets = append(info.Sets, s.ID)

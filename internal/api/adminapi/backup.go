@@ -15,6 +15,8 @@ type BackupInfo struct {
 	Sets  []api.SetID      `json:"sets"` // ascending
 	// FirstBlock is where the logs of the data sets begin, if site.number is above 9.
 	FirstBlock api.IndexBlock `json:"firstBlock,omitzero"`
+	// IndexOffset is how far after the start of that block they begin. A new cluster chooses it at random.
+	IndexOffset uint64 `json:"indexOffset,omitzero"`
 	// Protections names the security settings that the answering node has in its configuration, which is not part of a backup:
 	// all that differ from their defaults, such as cluster.secret_file, tls.required and storage.key_file.
 	Protections []string `json:"protections,omitempty"`

@@ -385,7 +385,7 @@ func (c *Command) isMessageID() bool {
 	}
 	for _, arg := range c.Flags.Args()[1:] {
 		id, err := strconv.ParseUint(arg, 10, 64)
-		if m := api.MsgID(id); err != nil || m.Set() == 0 || m.Index() == 0 || m.Index() >= 1<<32 {
+		if m := api.MsgID(id); err != nil || m.Set() == 0 || m.Index() == 0 || m.Index() >= api.IndexOffsets+1<<32 {
 			return false
 		}
 	}

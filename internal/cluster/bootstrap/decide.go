@@ -30,6 +30,8 @@ type Node struct {
 
 	FirstBlock api.IndexBlock `json:"firstBlock,omitzero"` // from site.number, like Site
 
+	IndexOffset uint64 `json:"indexOffset,omitzero"` // of the cluster that it is a member of
+
 	Replicas int `json:"replicas,omitzero"` // cluster.replicas in its configuration
 
 	StorageKeys []string `json:"storageKeys,omitempty"` // the fingerprints of the keys that its files may need
@@ -60,6 +62,10 @@ type Decision struct {
 	Cluster datadir.Number // the cluster to join or to complete
 	Stamp   datadir.Number
 	Reason  string
+
+	// IndexOffset is that of the cluster. Only the coordinator chooses it, when it becomes the first member. All other
+	// nodes learn it from a member, so a Plan does not need it.
+	IndexOffset uint64
 }
 
 // Decide returns the next step for a node that belongs to no cluster and has queried all other configured nodes. responses holds the
@@ -140,7 +146,7 @@ func decideJoin(self *Node, members []Node) Decision {
 	if self.Promise == first.Cluster {
 		step = Complete
 	}
-	return Decision{Step: step, Cluster: first.Cluster, Stamp: first.Stamp}
+	return Decision{Step: step, Cluster: first.Cluster, Stamp: first.Stamp, IndexOffset: first.IndexOffset}
 }
 
 func wait(format string, args ...any) Decision {

@@ -40,5 +40,6 @@ func (d *Decision) Enter(id datadir.Identity, promised datadir.Number) (datadir.
 		id.Promised, id.Sets = 0, nil
 	}
 	id.ID, id.Stamp = d.Cluster, d.Stamp
+	id.IndexOffset = d.IndexOffset
 	return id, true
 }

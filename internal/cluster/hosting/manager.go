@@ -169,6 +169,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		Link:                m.cfg.Link(h),
 		Memory:              m.cfg.Memory,
 		MaxRate:             m.cfg.SetRate,
+		IndexOffset:         m.cfg.Identity.Load().IndexOffset,
 		QueueName:           m.cfg.QueueName,
 		Reads:               m.reads,
 		ReplayBudget:        m.cfg.ReplayBudget,

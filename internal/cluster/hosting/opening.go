@@ -38,7 +38,7 @@ type pendingReplica struct {
 }
 
 // BootIndex is the index of the empty snapshot with which every replica of a new set starts. For a data set it is relative to the
-// start of the site's first index block.
+// start of the site's first index block, plus the cluster's index offset.
 const BootIndex = 1
 
 // Open opens the replicas in the data directory, and creates those that are to start empty. It checks all directories before it
@@ -312,7 +312,7 @@ func (m *Manager) openStore(o *pendingReplica) (*store.Store, error) {
 	}
 	index := uint64(BootIndex)
 	if o.h.ID != api.ControllerSet {
-		index += m.cfg.FirstBlock.Start()
+		index += m.cfg.FirstBlock.Start() + m.cfg.Identity.Load().IndexOffset
 	}
 	st, err := store.Create(o.h.fs, dir, o.opt, store.Snapshot{Index: index, Term: 1, ConfState: confState})
 	if err != nil {

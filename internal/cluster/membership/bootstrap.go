@@ -39,6 +39,7 @@ func (m *Member) bootstrapInfo() bootstrap.Node {
 		FirstBlock: m.cfg.FirstBlock, StorageKeys: id.StorageKeys, Replicas: m.cfg.ReplicationFactor,
 		Encryption: m.cfg.Encryption, Encrypted: m.cfg.Encryption == api.EncryptionOn || m.cfg.Meta.Table().ExpectsStorageKeys(),
 		Cluster: id.ID, Stamp: id.Stamp, Promise: id.Promised, Former: id.Former, VotesIn: m.cfg.Replicas.VotingSets(),
+		IndexOffset: id.IndexOffset,
 	}
 	r.HasVotingData = len(r.VotesIn) > 0
 	if id.Level > api.FirstLevel {
@@ -121,7 +122,9 @@ func (m *Member) decideBootstrap(ctx context.Context) (promised datadir.Number, 
 		return self.Promise, bootstrap.Decision{Reason: err.Error()}
 	}
 	nodes, refused = m.askSeeds(ctx, plan)
-	return plan.Cluster, plan.AfterPromises(&self, nodes, refused)
+	d = plan.AfterPromises(&self, nodes, refused)
+	d.IndexOffset = m.cfg.IndexOffset
+	return plan.Cluster, d
 }
 
 // maybeStopForKey stops the node if a new cluster must not begin with its key, and returns the reason or "". Every node

@@ -32,6 +32,7 @@ type Config struct {
 	// These fields are used only if this node bootstraps a cluster.
 	Site              api.SiteID
 	FirstBlock        api.IndexBlock
+	IndexOffset       uint64 // see datadir.Identity
 	ReplicationFactor int
 	Key               api.AccessKey
 	KeyIDAt           string       // the source of the key's ID, for the log

@@ -181,7 +181,8 @@ func (c *backupRun) attempt(ctx context.Context) error {
 	c.newlyAbsent = 0
 	c.m = &Manifest{
 		Format: format, Cluster: cluster.Name, ID: cluster.ID, Stamp: cluster.Stamp, Level: cluster.Level, Began: c.Now().UTC(), Protections: cluster.Protections,
-		FirstBlock: cluster.FirstBlock, Key: KeyOf(c.to), StorageKeys: cluster.StorageKeys,
+		FirstBlock: cluster.FirstBlock, IndexOffset: cluster.IndexOffset,
+		Key: KeyOf(c.to), StorageKeys: cluster.StorageKeys,
 	}
 	if err := c.loadEarlierBackups(ctx); err != nil {
 		return err

@@ -40,7 +40,8 @@ type Manifest struct {
 	Keep        int      `json:"keep,omitzero"`         // how many generations the run kept; the default for the next run
 	Protections []string `json:"protections,omitempty"` // see Cluster
 
-	FirstBlock api.IndexBlock `json:"firstBlock,omitzero"` // see Cluster
+	FirstBlock  api.IndexBlock `json:"firstBlock,omitzero"`  // see Cluster
+	IndexOffset uint64         `json:"indexOffset,omitzero"` // see Cluster
 
 	Key string `json:"key,omitempty"` // the fingerprint of the key of an encrypted generation
 

@@ -39,7 +39,7 @@ func nameSets(ids []api.SetID) string { return "replica " + api.NameSets(ids) }
 // addEmptySets adds the missing sets for a restore. Their logs begin after the longest known log, which includes the gaps
 // of earlier restores.
 func (m *Manifest) addEmptySets() {
-	index := m.FirstBlock.Start() + m.Sets[0].End
+	index := m.FirstBlock.Start() + m.IndexOffset + m.Sets[0].End
 	for _, s := range m.Sets {
 		index = max(index, s.End)
 	}

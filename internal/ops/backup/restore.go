@@ -126,6 +126,7 @@ func Restore(ctx context.Context, from Destination, to Target) (*Restored, error
 		return nil, err
 	}
 	id.ID, id.Stamp, id.Level, id.FirstBlock, id.Recovering = to.ID, m.Stamp, api.Level(m.Level), m.FirstBlock, true
+	id.IndexOffset = m.IndexOffset
 	if err := dir.Write(id); err != nil {
 		return nil, err
 	}

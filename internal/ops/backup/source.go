@@ -26,8 +26,9 @@ type Cluster struct {
 	Stamp datadir.Number   `json:"stamp"`
 	Level api.ClusterLevel `json:"level"`
 	Sets  []api.SetID      `json:"sets"` // ascending
-	// FirstBlock is the FirstBlock of the answering node's datadir.Identity.
-	FirstBlock api.IndexBlock `json:"firstBlock"`
+	// FirstBlock and IndexOffset are those of the answering node's datadir.Identity.
+	FirstBlock  api.IndexBlock `json:"firstBlock"`
+	IndexOffset uint64         `json:"indexOffset,omitzero"`
 	// Protections names the security settings that the answering node has in its configuration, which is not part of a backup.
 	Protections []string `json:"protections"`
 	// Encrypted is set if some node encrypts its files.

@@ -55,8 +55,8 @@ type Sets struct {
 	Leader func(api.SetID) api.NodeID
 	// Replicas lists this node's replicas of data sets.
 	Replicas iter.Seq[Replica]
-	// FirstIndex is the raft index at which the logs of the data sets begin.
-	FirstIndex uint64
+	// FirstIndex returns the raft index at which the logs of the data sets begin.
+	FirstIndex func() uint64
 }
 
 // HighestIndex returns the highest raft index of the data sets on this node, and at least FirstIndex.
@@ -64,7 +64,7 @@ type Sets struct {
 // Each site records how far the other site's logs have advanced, so that a cluster that later replaces that site repeats none of its
 // message ids. The nodes report this index when the sites are linked, and with every lease request. See api.SiteOfNumber.
 func (s *Sets) HighestIndex() uint64 {
-	highest := s.FirstIndex
+	highest := s.FirstIndex()
 	for r := range s.Replicas {
 		highest = max(highest, r.Host.Status().Last)
 	}

@@ -62,6 +62,9 @@ type Identity struct {
 	// FirstBlock is the block of Raft indexes in which the logs of the data sets begin. It is derived from site.number and never
 	// changes.
 	FirstBlock api.IndexBlock `json:"firstBlock,omitzero"`
+	// IndexOffset is how far after the start of FirstBlock those logs begin; see api.IndexOffsets. It is chosen at
+	// bootstrap, is the same on all nodes, and never changes. Clusters that began below level 10 have 0.
+	IndexOffset uint64 `json:"indexOffset,omitzero"`
 	// Directory is a random number that distinguishes this directory from earlier and later directories of the same node.
 	Directory Number `json:"directory,omitzero"`
 	// Promised is the ID of the cluster that the node has agreed to bootstrap; 0: none. Only this promise permits the node to create
