@@ -49,6 +49,7 @@ func TestLifeOfARelease(t *testing.T) {
 		{"the strategy RollingUpdate stops a second pod", r.rollingUpdateStopsASecondPod},
 		{"an upgrade waits for a pod that is down", r.upgradeWaitsForAPodThatIsDown},
 		{"a rollback to the released chart restarts the pods", r.rollbackToTheReleasedChart},
+		{"a wrong setting restarts no pod", r.wrongSettingRestartsNoPod},
 		{"a rollback repairs a broken upgrade", r.rollbackRepairsABrokenUpgrade},
 		{"pods do not share a machine", r.growToFive},
 		{"only drained nodes are stopped", r.shrinkToThree},
@@ -105,10 +106,20 @@ func (r *release) rollbackToTheReleasedChart() {
 	require.Empty(r.t, r.takeOverlaps())
 }
 
+func (r *release) wrongSettingRestartsNoPod() {
+	require.Error(r.t, r.deploy(chart, "env.CMQ_LOG_LEVEL=wrong"))
+	require.Equal(r.t, 1, strings.Count(r.log("cmq-rollout"), `log.level is "wrong"`), "the job must fail at once")
+	require.NoError(r.t, r.allReady(3, "upgraded"))
+	require.NoError(r.t, r.helm("rollback", "cmq"))
+}
+
+// The job's check has no data directory, so it accepts the name of another cluster.
 func (r *release) rollbackRepairsABrokenUpgrade() {
 	done := make(chan error, 1)
-	go func() { done <- r.deploy(chart, "env.CMQ_LOG_LEVEL=wrong") }()
-	r.eventually("the first new pod fails", func() error { return unless(strings.Contains(r.log("cmq-3"), "log.level"), "it has not failed yet") })
+	go func() { done <- r.deploy(chart, "env.CMQ_CLUSTER_NAME=other") }()
+	r.eventually("the first new pod fails", func() error {
+		return unless(strings.Contains(r.log("cmq-3"), `of cluster "other"`), "it has not failed yet")
+	})
 	require.NoError(r.t, r.helm("rollback", "cmq"))
 	<-done // Helm may call this upgrade failed or done: the rollback has replaced its job
 	require.NoError(r.t, r.allReady(3, "upgraded"))

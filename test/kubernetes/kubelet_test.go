@@ -3,7 +3,9 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -45,6 +47,7 @@ type pod struct {
 type condition struct{ Type, Status, Message string }
 
 type container struct {
+	Name string
 	Args []string
 	Env  []struct {
 		Name, Value string
@@ -187,9 +190,25 @@ func (w *worker) ended() bool {
 	}
 }
 
+// initError is the failure of an init container.
+type initError struct {
+	*exec.ExitError
+	container string
+}
+
+// failedStatus includes the exit code of an init container, which the failure policy of a job reads.
+func failedStatus(err error) object {
+	status := object{"phase": "Failed"}
+	if failed, ok := errors.AsType[initError](err); ok {
+		state := object{"terminated": object{"exitCode": failed.ExitCode()}}
+		status["initContainerStatuses"] = []object{{"name": failed.container, "state": state}}
+	}
+	return status
+}
+
 func (k *kubelet) status(p *pod, w *worker) object {
 	if p.number() == "" && w.ended() && w.err != nil {
-		return object{"phase": "Failed"}
+		return failedStatus(w.err)
 	}
 	if p.number() == "" && w.ended() {
 		return object{"phase": "Succeeded"}
@@ -228,11 +247,14 @@ func (k *kubelet) run(ctx context.Context, p *pod) error {
 		return err
 	}
 	defer log.Close()
-	for _, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
+	for i, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
 		cmd, err := k.command(ctx, p, c)
 		if err == nil {
 			cmd.Stdout, cmd.Stderr = log, log
 			err = cmd.Run()
+		}
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok && i < len(p.Spec.InitContainers) {
+			err = initError{exit, c.Name}
 		}
 		if err != nil {
 			fmt.Fprintln(log, "kubelet:", err)
@@ -260,7 +282,7 @@ func (k *kubelet) command(ctx context.Context, p *pod, c container) (*exec.Cmd, 
 	}
 	translate := func(text string) string {
 		if strings.HasPrefix(text, ":") {
-			return k.network + p.number() + text
+			return k.network + cmp.Or(p.number(), "1") + text // a job only checks the first pod's addresses
 		}
 		return podDNSName.ReplaceAllString(strings.NewReplacer(replacements...).Replace(text), k.network+"$1")
 	}

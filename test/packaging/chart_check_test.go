@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRolloutFirstChecksTheConfigurationOfANode(t *testing.T) {
+func TestChartChecksTheConfigurationBeforeARollout(t *testing.T) {
 	all := render(t, "1.35.0", secureValues)
 	node, job := all[statefulSet].Spec.Template.Spec, all["Job/shop-cmq-rollout"].Spec.Template.Spec
 	check := job.InitContainers[0]
@@ -20,6 +20,8 @@ func TestRolloutFirstChecksTheConfigurationOfANode(t *testing.T) {
 	delete(want, "CMQ_NODE_ZONE")
 	require.Equal(t, want, check.variables(t))
 	require.Equal(t, node.Containers[0].VolumeMounts, check.VolumeMounts)
-	require.ElementsMatch(t, append(node.Volumes, volume{Name: "data"}), job.Volumes)
-	require.Empty(t, job.Containers[0].VolumeMounts, "only the check gets the secrets")
+	require.Subset(t, job.Volumes, append(node.Volumes, volume{Name: "data"}))
+	mounts := job.Containers[0].VolumeMounts
+	require.Len(t, mounts, 1, "only the check gets the other secrets")
+	require.Equal(t, "cluster-secret", mounts[0].Name)
 }

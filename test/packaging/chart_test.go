@@ -300,7 +300,7 @@ func TestChartRefusesWrongValues(t *testing.T) {
 	}
 }
 
-func TestDisruptionBudgetFollowsTheReplicas(t *testing.T) {
+func TestChartFitsTheDisruptionBudgetToTheReplicas(t *testing.T) {
 	for values, parts := range map[string][]string{
 		"{nodes: 5, replicas: null}": {"maxUnavailable: 1"},
 		"{nodes: 5, replicas: 5}":    {"maxUnavailable: 2", `{name: CMQ_CLUSTER_REPLICAS, value: "5"}`, "--replicas=5"},
@@ -329,7 +329,7 @@ func TestChartRendersNoSecret(t *testing.T) {
 }
 
 // Argo CD starts a later phase or wave only when all pods are ready, but the rollout is what replaces pods that are not.
-func TestArgoCDRunsTheRolloutBesideTheStatefulSet(t *testing.T) {
+func TestChartLetsArgoCDRunTheRolloutBesideTheStatefulSet(t *testing.T) {
 	all := render(t, "1.35.0", "")
 	require.Contains(t, all, "Job/shop-cmq-rollout")
 	for name, m := range all {

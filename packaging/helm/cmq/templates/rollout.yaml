@@ -13,6 +13,10 @@ metadata:
     argocd.argoproj.io/hook: Sync
 spec:
   ttlSecondsAfterFinished: 86400
+  # Exit code 2 means a wrong configuration. Retries would fail too, and keep helm waiting for minutes.
+  podFailurePolicy:
+    rules:
+      - {action: FailJob, onExitCodes: {containerName: check-config, operator: In, values: [2]}}
   {{- $pod := include "cmq.jobPod" (list . (printf "%s-rollout" $name) (list "kubernetes" "rollout" $name) "with secret") | fromYaml }}
   {{- $check := include "cmq.checkConfig" . | fromYaml }}
   {{- $_ := set $pod.spec "initContainers" $check.initContainers }}
