@@ -33,4 +33,5 @@ for line in "${lines[@]}"; do
     --timeout 10m >/dev/null
 done
 require_same "the new secret" "$(<new.secret)" "$(generated_secret | jq -r '.["cluster-secret"] | @base64d')"
+rm old.secret new.secret
 check "rotated the cluster secret"

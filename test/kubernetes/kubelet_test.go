@@ -276,7 +276,7 @@ func (k *kubelet) command(ctx context.Context, p *pod, c container) (*exec.Cmd, 
 			return nil, err
 		}
 		replacements = append(replacements, m.MountPath, dir)
-		if m.MountPath == kube.ServiceAccountDir {
+		if m.MountPath == kube.ServiceAccountDir && args[0] == "kubernetes" {
 			args = append(args, "--service-account-dir="+dir)
 		}
 	}
