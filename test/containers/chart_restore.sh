@@ -40,6 +40,7 @@ step "a restore over the running cluster was refused; deleted all volumes and th
 
 add_volumes second-{1,2,3}
 follow kubernetes 'create namespace'
+follow kubernetes 'generic cmq-s3'
 if "${restore[@]}" --set restore.generation=999 --wait --wait-for-jobs >/dev/null 2>&1; then
   fail "helm did not report a failed restore"
 fi
