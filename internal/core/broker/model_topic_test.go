@@ -46,6 +46,7 @@ func (m *model) publish(topic api.ShardID, c *api.Publish, first uint16, r Resul
 		placed = append(placed, m.publishTogether(topic, part, first+uint16(i))...)
 	}
 	r.FirstSlot, r.N = first, len(c.Bodies)
+	r.Discarded = len(c.Bodies) > 0 && len(placed) == 0
 	return r, placed
 }
 
