@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -41,14 +43,17 @@ func TestHTTPErrors(t *testing.T) {
 		r.ok("CreateQueue", "queueName=dead")
 		r.ok("CreateQueue", "queueName=source", "deadLetterPolicy="+dlq0)
 		signedAt, margin := time.Now().Unix(), int64(30*r.margin.Seconds()) // all rows share the margin
+		for _, wrong := range []int64{signedAt + 901 + margin, signedAt - 901} {
+			response := r.do("ListQueue", fmt.Sprint("Timestamp=", wrong))
+			require.Contains(t, response, fmt.Sprintf(
+				`{"code":4100,"message":"(10030)authentication failed: the request's timestamp is %d,`, wrong))
+		}
 		r.checkErrors([]errorRow{
 			{"unknown action", "CreateTopics", nil, "4000", "(10430)action name CreateTopics is not existed"},
 			{"unknown action, odd name", "a\"\n", nil, "4000", `(10430)action name a\"\n is not existed`},
 			{"empty action", "", nil, "4000", "(10280)action is not existed"},
 			{"unknown key", "ListQueue", []string{"SecretId=AKIDnobody"}, "4100", "(10270)secret id is not existed"},
 			{"key switched off", "ListQueue", []string{"SecretId=AKIDoff"}, "4100", "(10080)secret id status error"},
-			{"clock fast", "ListQueue", []string{fmt.Sprint("Timestamp=", signedAt+7201+margin)}, "4100", "(10030)authentication failed"},
-			{"clock slow", "ListQueue", []string{fmt.Sprint("Timestamp=", signedAt-7201)}, "4100", "(10030)authentication failed"},
 			{"time stamp not a number", "ListQueue", []string{"Timestamp=now"}, "4000", "(10360)parameter Timestamp error type"},
 			{"nonce not a number", "ListQueue", []string{"Nonce=0x1"}, "4000", "(10360)parameter Nonce error type"},
 			{"empty secret id", "ListQueue", []string{"SecretId="}, "4000", "(10390)lacked of required parameter SecretId"},
