@@ -199,7 +199,10 @@ func TestBadDirectoriesAreRefused(t *testing.T) {
 		},
 		"with the log of another set": {
 			func(t *testing.T, opt *node.Options) {
-				p, err := os.ReadFile(filepath.Join(opt.DataDir, "set-000", "0000000001.seg"))
+				// The encryption of the first key has replaced the metadata's first segment.
+				segments, err := filepath.Glob(filepath.Join(opt.DataDir, "set-000", "*.seg"))
+				require.NoError(t, err)
+				p, err := os.ReadFile(segments[0])
 				require.NoError(t, err)
 				require.NoError(t, os.WriteFile(filepath.Join(opt.DataDir, "set-001", "0000000001.seg"), p, 0o600))
 			},

@@ -33,8 +33,8 @@ func TestQueueDelayAndSCFFormatApplyAtBothSites(t *testing.T) {
 		_, err = c.CreateTopic(ctx, "orders", client.TopicSettings{})
 		require.NoError(t, err)
 		for name, s := range map[string]client.Subscription{
-			"now":   {Protocol: client.ToQueue, Endpoint: "coupons"},
-			"later": {Protocol: client.ToQueue, Endpoint: "coupons", Push: client.PushSettings{QueueDelay: new(true)}},
+			"now":   {Protocol: client.ToQueue, Endpoint: "coupons", Push: client.PushSettings{QueueDelay: new(false)}},
+			"later": {Protocol: client.ToQueue, Endpoint: "coupons"},
 			"call": {Protocol: client.ToFunction, Endpoint: url, NotifyContentFormat: client.FormatSCF,
 				Push: client.PushSettings{Secret: new(secret)}},
 		} {
