@@ -39,8 +39,12 @@ func commonErrors(c *client) {
 	c.refused(4000, "(10280)action is not existed", "")
 	c.refused(4000, "(10430)action name DoNothing is not existed", "DoNothing")
 	c.refused(4100, "(10270)secret id is not existed", "ListQueue", "SecretId=AKIDnobody")
-	c.refused(4100, "(10030)authentication failed", "ListQueue", fmt.Sprintf("Timestamp=%d", time.Now().Unix()-7300))
-	c.refused(4100, "(10030)authentication failed", "ListQueue", fmt.Sprintf("Timestamp=%d", time.Now().Unix()+7300))
+	for _, skew := range []int64{-1000, 1000} {
+		a := c.call("ListQueue", fmt.Sprintf("Timestamp=%d", time.Now().Unix()+skew))
+		if *a.Code != 4100 || !strings.HasPrefix(*a.Message, "(10030)authentication failed: the request's timestamp") {
+			c.t.Errorf("a clock that is wrong by %d s: %s", skew, a.raw)
+		}
+	}
 	c.refused(4000, "(10360)parameter Timestamp error type", "ListQueue", "Timestamp=now")
 	c.refused(4000, "(10360)parameter Nonce error type", "ListQueue", "Nonce=-1")
 	c.refused(4000, "(10390)lacked of required parameter SecretId", "ListQueue", "SecretId=")
