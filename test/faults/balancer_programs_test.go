@@ -35,10 +35,7 @@ func balancers(t *testing.T) []balancer {
 	recipe := func(page, heading string) string { return proxies.Recipe(t, "operate/"+page, heading) }
 	service, byProbe := serviceModel(t)
 	return []balancer{
-		{
-			"HAProxy, HTTP", proxies.HAProxy, proxies.WithoutTLS(recipe("cluster.md", "A balancer")),
-			8010, false, true, byHealthCheck,
-		},
+		{"HAProxy, HTTP", proxies.HAProxy, recipe("cluster.md", "A balancer"), 8010, true, true, byHealthCheck},
 		{
 			"HAProxy, TCP", proxies.HAProxy, recipe("proxy.md", "HAProxy for TLS and the TCP protocol"),
 			8020, true, false, byHealthCheck,
@@ -102,7 +99,6 @@ func (b balancer) start(t *testing.T, certificates string) {
 		"bind :7671", fmt.Sprint("bind :", b.port+1),
 		"listen 7670", fmt.Sprint("listen ", b.port),
 		"/etc/cmq", certificates,
-		"X-Forwarded-Proto http ", "X-Forwarded-Proto https ",
 		"$scheme", "https",
 	).Replace(b.config))
 }

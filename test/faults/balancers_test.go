@@ -122,6 +122,7 @@ func newBalancerScene(t *testing.T) *balancerScene {
 	require.NoError(t, run(cmq, "cert", "ca", "--dir", s.certificates))
 	require.NoError(t, run(cmq, "cert", "server", address(Outside), "127.0.0.1", "cmq.example.com",
 		"--dir", s.certificates))
+	require.NoError(t, run("sh", "-c", `cd "$0" && cat server.pem server-key.pem > haproxy.pem`, s.certificates))
 	authority, err := os.ReadFile(filepath.Join(s.certificates, "ca.pem"))
 	require.NoError(t, err)
 	s.tls = &tls.Config{RootCAs: x509.NewCertPool()}
