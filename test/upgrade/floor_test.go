@@ -27,10 +27,9 @@ var olderProgram = os.Getenv("CMQ_UPGRADE_OLDER")
 
 // startBelowFloor starts three nodes at a level below the floor. site is their site number, or 0.
 func startBelowFloor(t *testing.T, site int) *cluster.Cluster {
-	o := cluster.Options{Binary: olderProgram, Site: site, Config: settings}
+	o := cluster.Options{Binary: olderProgram, Site: site, Config: settings, SecretKey: golden.OldSecretKey}
 	if olderProgram == "" {
 		o.Binary, _ = binaries(t)
-		o.SecretKey = golden.OldSecretKey
 		dir := golden.Unpack(t, "../golden/testdata/"+api.Level(api.FloorLevel-1).Release()+"/cluster-killed.tar.gz")
 		o.Dir = func(id int) string { return filepath.Join(dir, fmt.Sprint("node", id)) }
 	}
@@ -192,7 +191,9 @@ func requireCredentialsAreNeeded(t *testing.T, c *cluster.Cluster, binary string
 func raiseStoppedSites(t *testing.T) {
 	released, this := binaries(t)
 	first := startBelowFloor(t, 1)
-	second := cluster.Start(t, cluster.Options{Binary: cmp.Or(olderProgram, released), Site: 2, Config: settings})
+	second := cluster.Start(t, cluster.Options{
+		Binary: cmp.Or(olderProgram, released), Site: 2, Config: settings, SecretKey: golden.OldSecretKey,
+	})
 	p := linkPair(t, first, second)
 	requireCredentialsAreNeeded(t, first, this)
 	logs, pay := startTraffic(t, first, "logs"), startTraffic(t, first, "pay")

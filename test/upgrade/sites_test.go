@@ -160,7 +160,9 @@ type pair struct {
 
 func startPair(t *testing.T, nodes int, first, second string) *pair {
 	site := func(number int, binary string) *cluster.Cluster {
-		return cluster.Start(t, cluster.Options{Binary: binary, Nodes: nodes, Site: number, Config: settings})
+		// The changelog's step. The releases have different defaults, and a switchover needs equal values.
+		config := settings + "\nauth.clock_skew: 15m"
+		return cluster.Start(t, cluster.Options{Binary: binary, Nodes: nodes, Site: number, Config: config})
 	}
 	return linkPair(t, site(1, first), site(2, second))
 }

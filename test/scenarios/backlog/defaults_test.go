@@ -14,7 +14,7 @@ import (
 func TestOnlyNewQueuesOfSQSTakeTheLargestBacklog(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		c := nodetest.Start(t, 1)
-		_, err := c.CMQ(1).CreateQueue(c.Context(), "existing", client.Settings{})
+		_, err := c.CMQ(1).CreateQueue(c.Context(), "existing", client.Settings{MaxMsgHeapNum: new(int64(100_000_000))})
 		require.NoError(t, err)
 		for name, want := range map[string]int64{"existing": 100_000_000, "new": 1_000_000_000} {
 			response, err := c.AWS(1).Call(c.Context(), "sqs", "CreateQueue", "QueueName", name)
