@@ -212,6 +212,8 @@ func TestApplyStartsOnlyANewSubscriptionWithAReplay(t *testing.T) {
 func TestCommandsSayThatAReplayWaitsForTheQuota(t *testing.T) {
 	t.Parallel()
 	n, _ := withHistory(t)
+	// A waiting replay makes one copy whenever it starts or resumes, which could complete a short history.
+	n.says("topic publish events" + strings.Repeat(" more", 16))
 	n.says("account limit 1 --max-messages 3")
 	n.says("queue create late")
 	n.says("subscription create events late --queue late --from 3d")
