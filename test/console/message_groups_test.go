@@ -18,7 +18,7 @@ import (
 const punctuatedGroup = "<b>!\"#$%&'()*+,-./:;=?@[\\]^_`{|}~</b>"
 
 // sentID returns the id of the message that a result page of the send form links to.
-func sentID(t *testing.T, page string) string {
+func sentID(t testing.TB, page string) string {
 	t.Helper()
 	found := regexp.MustCompile(`href="message/(\d+)"`).FindStringSubmatch(page)
 	require.NotNil(t, found, page)
