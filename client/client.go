@@ -49,6 +49,7 @@ type Client struct {
 	identity   *webIdentity // nil without WithWebIdentity
 	carrier    carrier
 	tcp        *tcpCarrier // nil: messages go over HTTP
+	checks     *checks     // of tcp, or else of a carrier only for the Checkers; nil: there is no TCP carrier
 	settings   tcpSettings
 	log        *slog.Logger
 	observer   Observer
@@ -192,6 +193,9 @@ func New(endpoint, secretID, secretKey string, opts ...Option) (*Client, error) 
 	if !c.dryRun && (len(c.tcpAddrs) > 0 || c.settings.wanted) {
 		c.tcp = newTCPCarrier(c)
 		c.carrier = c.tcp
+		c.checks = &c.tcp.checks
+	} else if !c.dryRun && len(c.settings.checkers) > 0 { // queries arrive only over TCP
+		c.checks = &newTCPCarrier(c).checks
 	}
 	return c, nil
 }
@@ -201,8 +205,8 @@ func New(endpoint, secretID, secretKey string, opts ...Option) (*Client, error) 
 // both protocols, and their done functions have returned when Close returns.
 func (c *Client) Close() error {
 	c.background.end()
-	if c.tcp != nil {
-		c.tcp.close()
+	if c.checks != nil {
+		c.checks.t.close()
 	}
 	c.background.wait()
 	c.keys.stopTimer()
@@ -308,6 +312,9 @@ func (c *Client) exchange(ctx context.Context, action string, params []Param, wa
 	}
 	if c.dryRun {
 		action = "Check" + action
+	}
+	if len(params) > 0 && params[0].Name == "queueName" && action != "QueryQueueRoute" {
+		defer c.checks.noteUse(params[0].Value) // afterwards, because the request may create the queue
 	}
 	return c.repeat(ctx, safe, func() error { return c.attempt(ctx, action, params, wait, decode) })
 }

@@ -188,8 +188,8 @@ func (k *keyring) stopTimer() {
 
 // retireConnections makes new calls use new TCP connections, because a connection stays logged in with one key.
 func (k *keyring) retireConnections() {
-	if k.c.tcp != nil {
-		k.c.tcp.pool.Retire()
+	if k.c.checks != nil {
+		k.c.checks.t.pool.Retire()
 	}
 }
 

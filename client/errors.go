@@ -17,7 +17,7 @@ type Error struct {
 	Action    string // the rejected action; empty in the Err values below
 
 	// Reason names the error, such as "rate_quota", and tells errors with the same numbers apart. It is empty for
-	// ErrNoMessage and in the Err values below, and if the service is not cmq.
+	// ErrNoMessage and in most Err values below, and if the service is not cmq.
 	Reason string
 
 	args       string // a JSON array; with a slice, Error would not be comparable
@@ -38,10 +38,19 @@ func (e *Error) Error() string {
 	return s + e.advice
 }
 
-// Is reports whether target is an *Error with the same Code and Module.
+// Is reports whether target is an *Error with the same Code and Module. For ErrAlreadyCommitted and
+// ErrAlreadyRolledBack, the Reason must be the same too.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
+	if t == ErrAlreadyCommitted || t == ErrAlreadyRolledBack {
+		return t.matches(e)
+	}
 	return ok && t.Code == e.Code && t.Module == e.Module
+}
+
+// matches reports whether other, which may be nil, has the numbers and the Reason of e.
+func (e *Error) matches(other *Error) bool {
+	return other != nil && other.Code == e.Code && other.Module == e.Module && other.Reason == e.Reason
 }
 
 // Errors that programs often need to distinguish; compare with errors.Is. ErrNobody means that a topic has no subscription,
@@ -76,6 +85,16 @@ var (
 	ErrNoRights      = &Error{Code: 4000, Module: 10461, Message: "no cam authentication"}
 	ErrThrottled     = &Error{Code: 4420, Module: 10250, Message: "qps throttling"}
 	ErrFrequency     = &Error{Code: 4480, Module: 10460, Message: "exceed interface frequency limit, please slow down"}
+)
+
+// The errors of a Confirm that contradicts an earlier decision. Both also match ErrNotPrepared.
+var (
+	ErrAlreadyCommitted = &Error{
+		Code: 4490, Module: 10770, Reason: "already_committed", Message: "the message is already committed",
+	}
+	ErrAlreadyRolledBack = &Error{
+		Code: 4490, Module: 10770, Reason: "already_rolled_back", Message: "the message is already rolled back",
+	}
 )
 
 // Errors about groups and deduplication. The Message of an error that matches ErrUnsupportedCombination says which settings of the

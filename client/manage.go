@@ -101,7 +101,7 @@ type Attributes struct {
 	FirstQuery      time.Duration `param:"firstQueryInterval"` // see Settings
 	MaxQueryCount   int           `param:"maxQueryCount"`
 	PreparedMsgNum  int64         `param:"preparedMsgNum"`  // neither committed nor rolled back
-	UndecidedMsgNum int64         `param:"undecidedMsgNum"` // prepared messages with MaxQueryCount unanswered queries; they wait for Confirm
+	UndecidedMsgNum int64         `param:"undecidedMsgNum"` // see PreparedMessage.Undecided
 
 	// PartialCounts says that a replica set of the queue has lost its majority. The counts then include the numbers that
 	// the set last reported, and ActiveMsgNum is at least 1.

@@ -39,7 +39,7 @@ func (o Outcome) String() string {
 //	*NeedsEndpointError, ErrClosed, ErrGroupStopped  NotStored
 //	*DeliveryError (of several attempts)             its Outcome
 //	*BatchError (some handles were rejected)         Unknown; Failed lists the handles that were not processed
-//	*ConfirmError                                    Unknown if other messages were confirmed, and otherwise NotStored
+//	*ConfirmError                                    Unknown if some were confirmed or are unknown, else NotStored
 //	anything else                                    Unknown
 func OutcomeOf(err error) Outcome {
 	if err == nil || errors.Is(err, ErrKeysIgnored) {
@@ -56,7 +56,7 @@ func OutcomeOf(err error) Outcome {
 	switch {
 	case errors.As(err, &several):
 		return several.Outcome
-	case errors.As(err, &batch), errors.As(err, &confirm) && confirm.partial:
+	case errors.As(err, &batch), errors.As(err, &confirm) && (confirm.partial || confirm.isUnknown()):
 		return Unknown
 	case confirm != nil, errors.As(err, new(*CredentialsError)):
 		return NotStored

@@ -14,15 +14,15 @@ type PreparedMessage struct {
 	Size      int       // of its body, bytes
 	Prepared  time.Time // when it was sent, to the second; zero: currently unknown
 	Queries   int       // how often its producer was asked for a decision
-	NextQuery time.Time // time of the next query, or the deadline for the last answer; zero if Undecided
-	Undecided bool      // the queue's MaxQueryCount is reached, and the producer is no longer asked
+	NextQuery time.Time // time of the next query, or the deadline for the last answer; zero if no query is left
+	Undecided bool      // the time of its queries is over; if NextQuery is set, no producer was connected
 	Node      int       // id of the node to which its producer sent it
 	Producer  string    // address of its producer, if still connected to the answering node; otherwise empty
 }
 
 // PreparedOptions selects the messages that PreparedMessages lists. The zero value selects the first page, unfiltered.
 type PreparedOptions struct {
-	Undecided bool   // only messages whose producer is no longer asked
+	Undecided bool   // only Undecided messages
 	After     string // id of the last message of the previous page; empty: the first page
 	Limit     int    // at most 50; 0: the service's default, 20
 }

@@ -105,6 +105,7 @@ func newAsyncCall(t *tcpCarrier) *asyncCall {
 // start takes an asyncCall from the pool. The caller fills in the rest of its request.
 func (q *Queue) start(ctx context.Context, kind OpKind, count int, cmd wire.Cmd, action string) *asyncCall {
 	ctx, op := q.begin(ctx, kind, count)
+	q.c.checks.noteUse(q.name)
 	s := q.c.tcp.starts.Get().(*asyncCall)
 	s.ctx, s.op, s.action = ctx, op, action
 	s.call.Request.Cmd, s.call.Request.Name = cmd, q.name

@@ -28,7 +28,7 @@ type tcpSettings struct {
 	connections int
 	clientID    string
 	dial        func(ctx context.Context, addr string) (net.Conn, error)
-	checkers    map[string]Checker
+	checkers    map[string]queueChecker
 	useTLS      bool        // endpoints are tcps://
 	tls         *tls.Config // nil: the default
 	ca          *caFile     // nil without WithCAFile
@@ -186,6 +186,9 @@ func (t *tcpCarrier) url(addr string) string {
 
 // call takes an empty call from the pool; put returns it.
 func (t *tcpCarrier) call(cmd wire.Cmd, name string) *link.Call {
+	if !isPublish(cmd) {
+		t.checks.noteUse(name)
+	}
 	call := t.calls.Get().(*link.Call)
 	call.Request = wire.Request{Cmd: cmd, Name: name, Handles: call.Request.Handles[:0]}
 	return call
@@ -227,11 +230,7 @@ func (t *tcpCarrier) attempt(ctx context.Context, action string, call *link.Call
 	if errors.Is(err, link.ErrRetired) { // nothing was sent, and this is no failure, so it must not count as an attempt
 		return t.attempt(ctx, action, call, wait)
 	}
-	err = t.outcome(action, conn, call, err)
-	if call.Request.Prepared && (err == nil || OutcomeOf(err) != NotStored) {
-		t.checks.keepConnected(conn, call.Request.Name)
-	}
-	return err
+	return t.outcome(action, conn, call, err)
 }
 
 // outcome returns the error of an attempt: err from package link, converted, or the error in the response.

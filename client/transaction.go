@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/opencmq/cmq/client/internal/link"
 	"github.com/opencmq/cmq/client/internal/wire"
 )
 
@@ -45,16 +44,30 @@ type Decision struct {
 // queue's MaxQueryCount. ctx is cancelled when the Client is closed.
 type Checker func(ctx context.Context, queue, msgID string) State
 
-// WithChecker sets the Checker that answers the service's queries about the prepared messages of a queue. The queries arrive on a
-// connection over which this Client has sent prepared messages to the queue. A program that prepares messages should have a Checker
-// that still knows the outcomes after the program restarts. If that connection breaks, the Client replaces it, even
-// while it is idle.
+// queueChecker is a Checker and the name of its queue, as the program spells it.
+type queueChecker struct {
+	queue string
+	check Checker
+}
+
+// WithChecker sets the Checker that answers the service's queries about the prepared messages of a queue. From its
+// first request about the queue on, the Client keeps a TCP connection for these queries, even while it is idle. That
+// needs the permission ConfirmTransaction.
+//
+// The service may ask any Checker of a queue about any of its messages, including those of other programs and of
+// earlier runs. So all Checkers of a queue must read the same database. Return Rollback only after you have made sure
+// that the transaction can no longer commit: docs/guides/transactions.md shows how.
 func WithChecker(queue string, check Checker) Option {
 	return func(c *Client) error {
 		if c.settings.checkers == nil {
-			c.settings.checkers = make(map[string]Checker)
+			c.settings.checkers = make(map[string]queueChecker)
 		}
-		c.settings.checkers[strings.ToLower(queue)] = check // queue names are case-insensitive
+		key := strings.ToLower(queue) // queue names are case-insensitive
+		if check == nil {
+			delete(c.settings.checkers, key)
+			return nil
+		}
+		c.settings.checkers[key] = queueChecker{queue, check}
 		return nil
 	}
 }
@@ -72,8 +85,14 @@ func (q *Queue) BatchSendPrepared(ctx context.Context, bodies []string, firstQue
 }
 
 // Confirm commits or rolls back prepared messages. It skips decisions that are Undecided. A *ConfirmError lists the messages that
-// could not be confirmed, with ErrNotPrepared for those that do not exist or were already decided. It is safe to repeat a Confirm;
-// after an attempt with an unknown outcome, expect ErrNotPrepared.
+// could not be confirmed. It is safe to repeat a Confirm. If a message was decided before, for example by a Checker:
+//
+//	nil                   it was decided the same way
+//	ErrAlreadyRolledBack  it will never be delivered; send it again if its transaction has committed
+//	ErrAlreadyCommitted   it is delivered despite this rollback
+//	ErrNotPrepared        unknown: the service has forgotten the decision, or never had the message
+//
+// The second and third also match ErrNotPrepared, so test for them first.
 //
 // Over HTTP, Confirm is an extension of cmq. It sends the commits first, and an error of a whole request leaves the remaining
 // messages undecided.
@@ -147,9 +166,13 @@ func (t *tcpCarrier) confirm(ctx context.Context, queue string, decisions []Deci
 		return err
 	}
 	failed := &ConfirmError{}
-	for _, d := range call.Answer.Decisions {
-		if d.Code != 0 {
-			failure := refusal("Confirm", d.Code, d.Text).withCause(d.Cause)
+	complete := len(call.Answer.Decisions) == len(call.Request.Decisions)
+	for i, d := range call.Answer.Decisions {
+		asked := wire.Undecided
+		if complete && call.Request.Decisions[i].ID == d.ID {
+			asked = call.Request.Decisions[i].State
+		}
+		if failure := decisionError(asked, d); failure != nil {
 			failed.Failed = append(failed.Failed, UnconfirmedMessage{strconv.FormatUint(d.ID, 10), failure})
 		}
 	}
@@ -157,78 +180,34 @@ func (t *tcpCarrier) confirm(ctx context.Context, queue string, decisions []Deci
 		failed.partial = len(failed.Failed) < len(call.Request.Decisions)
 		return failed
 	}
+	if complete { // the request fails for repeated decisions too
+		return nil
+	}
 	return err
 }
 
-// maxChecks limits the number of Checkers that run concurrently. Further queries are dropped, and the service repeats them.
-const maxChecks = 64
-
-// checks answers the service's queries about prepared messages.
-type checks struct {
-	t      *tcpCarrier
-	ctx    context.Context // cancelled by close
-	cancel context.CancelFunc
-
-	mu        sync.Mutex
-	running   int
-	connected map[string]bool // the queues, in lower case, for which keepConnected runs
-	closed    bool
-	work      sync.WaitGroup
-}
-
-func (k *checks) init(t *tcpCarrier) {
-	k.t, k.connected = t, map[string]bool{}
-	k.ctx, k.cancel = context.WithCancel(context.Background())
-}
-
-func (k *checks) close() {
-	k.mu.Lock()
-	k.closed = true
-	k.mu.Unlock()
-	k.cancel()
-	k.work.Wait()
-}
-
-// onQuery runs on the reader goroutine of a connection, so it starts the Checker and does not wait for it.
-func (k *checks) onQuery(conn *link.Conn, queue string, id uint64) {
-	check := k.t.c.settings.checkers[strings.ToLower(queue)]
-	if check == nil {
-		k.t.c.log.Warn("the service asks about a prepared message, but there is no checker for its queue", "queue", queue, "msg_id", id)
-		return
+// decisionError returns the error of one decision, or nil if it is in force. Over TCP, the service refuses every
+// decision after the first, as Tencent's clients expect, and only the reason names the first.
+func decisionError(asked wire.State, result wire.Decision) *Error {
+	if result.Code == 0 {
+		return nil
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.closed || k.running == maxChecks {
-		return
+	e := refusal("Confirm", result.Code, result.Text).withCause(result.Cause)
+	committed, rolledBack := ErrAlreadyCommitted.matches(e), ErrAlreadyRolledBack.matches(e)
+	switch {
+	case committed && asked == wire.Commit, rolledBack && asked == wire.Rollback:
+		return nil
+	case committed:
+		e.Message = ErrAlreadyCommitted.Message
+	case rolledBack:
+		e.Message = ErrAlreadyRolledBack.Message
 	}
-	k.running++
-	k.work.Go(func() {
-		defer k.leave()
-		k.answer(conn, check, queue, id)
+	return e
+}
+
+// isUnknown reports whether the service did not know how a message was decided.
+func (e *ConfirmError) isUnknown() bool {
+	return slices.ContainsFunc(e.Failed, func(f UnconfirmedMessage) bool {
+		return f.Err.Is(ErrNotPrepared) && !f.Err.Is(ErrAlreadyCommitted) && !f.Err.Is(ErrAlreadyRolledBack)
 	})
-}
-
-func (k *checks) leave() {
-	k.mu.Lock()
-	k.running--
-	k.mu.Unlock()
-}
-
-// answer calls the Checker and sends its decision on the connection that the query came from. A Checker that panics decides nothing.
-func (k *checks) answer(conn *link.Conn, check Checker, queue string, id uint64) {
-	defer func() {
-		if r := recover(); r != nil {
-			k.t.c.log.Error("a checker panicked; the service will ask again", "queue", queue, "msg_id", id, "panic", r)
-		}
-	}()
-	state, decided := check(k.ctx, queue, strconv.FormatUint(id, 10)).wire()
-	if !decided {
-		return
-	}
-	call := k.t.call(wire.Confirm, queue)
-	defer k.t.put(call)
-	call.Request.Decisions = append(call.Request.Decisions, wire.Decision{ID: id, State: state})
-	if err := conn.Do(k.ctx, call, k.t.c.timeout); err != nil {
-		k.t.c.log.Warn("a commit or rollback got no response; the service will ask again", "queue", queue, "msg_id", id, "error", err)
-	}
 }

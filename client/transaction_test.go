@@ -84,7 +84,8 @@ func TestPreparedMessages(t *testing.T) {
 		require.Equal(t, "8", failed.Failed[0].ID)
 		require.ErrorContains(t, err, "message id is invalid")
 		require.Equal(t, client.Unknown, client.OutcomeOf(err), "message 7 was committed")
-		require.Equal(t, client.NotStored, client.OutcomeOf(q.Confirm(ctx, client.Decision{ID: "8", State: client.Rollback})))
+		err = q.Confirm(ctx, client.Decision{ID: "8", State: client.Rollback})
+		require.Equal(t, client.Unknown, client.OutcomeOf(err), "an earlier rollback may be forgotten")
 		next = tcptest.Answer{Result: 10790, Error: "transaction message is not supported"}
 		require.ErrorContains(t, q.Confirm(ctx, client.Decision{ID: "7", State: client.Commit}), "not supported")
 		require.ErrorContains(t, q.Confirm(ctx, client.Decision{ID: "x"}), "not a number")
@@ -116,7 +117,9 @@ func TestCheckers(t *testing.T) {
 				s.Answer(r, tcptest.Answer{IDs: []uint64{1}})
 			case 1041:
 				id, state := item(t, r.Text(2))
-				confirmed[id] = state
+				if id != 0 { // the registration
+					confirmed[id] = state
+				}
 				s.Answer(r, tcptest.Answer{})
 			}
 		})
@@ -136,6 +139,7 @@ func TestIdleProducerReconnectsForQueriesUntilItsQueueIsDeleted(t *testing.T) {
 			_, err := c.Queue(queue).SendPrepared(t.Context(), "x", 0)
 			require.NoError(t, err)
 		}
+		synctest.Wait()
 		var decided []uint64
 		replaceServer := func(old, next string, answer tcptest.Answer) {
 			n.Stop(old)
@@ -172,6 +176,7 @@ func TestIdleProducerReconnectsWhenItsLoginEnds(t *testing.T) {
 			switch {
 			case r.Cmd == 1021:
 				answer.IDs = []uint64{7}
+			case r.Cmd == 1041:
 			case !refused.Load(): // the first heartbeat
 				refused.Store(true)
 				answer.Result = 306
@@ -237,7 +242,7 @@ func TestConfirmOverHTTP(t *testing.T) {
 	require.Equal(t, []string{"ConfirmTransaction orders 1 16 from 100", "ConfirmTransaction orders 1 1 from 116", "ConfirmTransaction orders 2 1 from 7"}, asked)
 	require.NoError(t, q.Confirm(t.Context(), client.Decision{ID: "8"}), "nothing is decided, nothing is asked")
 	require.Len(t, asked, 3)
-	require.Equal(t, client.NotStored, client.OutcomeOf(q.Confirm(t.Context(), decisions[:2]...)))
+	require.Equal(t, client.Unknown, client.OutcomeOf(q.Confirm(t.Context(), decisions[:2]...)))
 }
 
 func TestConfirmThatIsRefusedAfterItsFirstRequest(t *testing.T) {

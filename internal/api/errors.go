@@ -152,7 +152,8 @@ var (
 	ErrDeadLetterNowBatch = entry(6020, 10990, "dead_letter_now_batch", "batch dead-letter message failed")
 )
 
-// Errors about transactions. ErrNotPrepared answers a commit or rollback of a message that was never prepared or is already decided.
+// Errors about transactions. ErrNotPrepared answers a commit or rollback of a message that was never prepared, or
+// whose decision is forgotten. A remembered decision gives ErrAlreadyCommitted or ErrAlreadyRolledBack.
 // ErrConfirm means that all decisions of a request failed, and ErrConfirmPart that some did.
 var (
 	ErrNotPrepared = entry(4490, 10770, "not_prepared", "message id is invalid")
@@ -160,7 +161,18 @@ var (
 	ErrTransaction = entry(4490, 10790, "transaction", "transaction message is not supported")
 	ErrConfirm     = entry(6040, 10750, "confirm", "transaction confirmation failed")
 	ErrConfirmPart = entry(6040, 10760, "confirm_part", "transaction confirmation partially failed")
+
+	ErrAlreadyCommitted  = entry(4490, 10770, "already_committed", "the message is already committed")
+	ErrAlreadyRolledBack = entry(4490, 10770, "already_rolled_back", "the message is already rolled back")
 )
+
+// RepeatsDecision reports whether e, which may be nil, only says that the same decision was made before.
+func (e *Error) RepeatsDecision(commit bool) bool {
+	if commit {
+		return e.Equal(ErrAlreadyCommitted)
+	}
+	return e.Equal(ErrAlreadyRolledBack)
+}
 
 // Errors about topics.
 var (

@@ -130,7 +130,9 @@ var explanations = []explained{
 	{ErrDeadLetterNowPart, "The other entries succeeded.", ""},
 	{ErrDeadLetterNowBatch, "All entries failed.", ""},
 
-	{ErrNotPrepared, "The message was never prepared, or is already committed or rolled back.", ""},
+	{ErrNotPrepared, "The outcome is unknown: the message was never prepared, or its decision is forgotten.", ""},
+	{ErrAlreadyCommitted, "The [earlier decision](transactions.md#repeated-and-late-decisions) stands.", ""},
+	{ErrAlreadyRolledBack, "The message will never be delivered. If its transaction has committed, send it again.", ""},
 	{ErrNotAllowed, "A prepared message cannot have a delay or belong to a producer session, and a dead-letter queue cannot be transactional.", ""},
 	{ErrTransaction, "", "Set `transaction=1` on the queue."},
 	{ErrConfirm, "All entries failed. Without `errorList`, the server failed, and some may have been applied.", ""},

@@ -49,3 +49,6 @@ const FeatureMeteredPrepares = SetLevel(Level10)
 
 // FeatureFilteredPosts: Reply.Discarded, and status 200 by default for a plain POST that the filters reject.
 const FeatureFilteredPosts = SharedLevel(Level10)
+
+// FeatureTransactionOutcomes: Decide.Remember, the decisions in a shard's snapshot, and Prepared.Unasked.
+const FeatureTransactionOutcomes = SharedLevel(Level10)

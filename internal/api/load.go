@@ -45,7 +45,7 @@ type Load struct {
 	Oldest int64
 	// Recent is the traffic of the last LoadSpan. All is the traffic since the responding node became the leader.
 	Recent, All Flow
-	// Undecided counts prepared messages whose producers are no longer asked.
+	// Undecided counts the prepared messages that are undecided; see Prepared.Undecided.
 	Undecided int64
 	// Failing is PushStatus.Failing in milliseconds.
 	Failing int64

@@ -347,7 +347,11 @@ type Prepare struct {
 }
 
 // Decide commits prepared messages or rolls them back. Reply: Errors, one for each decision.
-type Decide struct{ Decisions []Decision }
+type Decide struct {
+	Decisions []Decision
+	// Remember makes the shard remember the decisions that it applies. The leader sets it when both sites can.
+	Remember bool `json:"-"`
+}
 
 // Queries fetches the transaction queries that are due to be sent to producers. Reply: Queries, which is empty if none became due in
 // time.
@@ -361,7 +365,7 @@ type Queries struct {
 type ListPrepared struct {
 	Max       int
 	After     MsgID
-	Undecided bool // only messages whose producers are no longer asked
+	Undecided bool // only undecided messages; see Prepared.Undecided
 }
 
 // OpenSession starts a producer session, or takes over the existing session with this id. Reply: SessionEpoch.
@@ -559,7 +563,12 @@ type Prepared struct {
 	Queries int       // how often its producer was asked
 	Next    time.Time // time of the next query, or the deadline for an answer; zero if the producer is no longer asked
 	Origin  Origin
+	// Unasked says that its queries would have ended by now, but no producer was connected to get them.
+	Unasked bool `json:"-"`
 }
+
+// Undecided reports whether the time of the message's queries is over.
+func (p Prepared) Undecided() bool { return p.Next.IsZero() || p.Unasked }
 
 // Decision commits or rolls back a prepared message.
 type Decision struct {
@@ -632,7 +641,7 @@ type ShardStatus struct {
 	Delayed    int64     // not due yet
 	Rewindable int64     // deleted, but can be rewound
 	Prepared   int64     // sent, but not decided: invisible
-	Undecided  int64     // prepared messages whose producers are no longer asked
+	Undecided  int64     // see Prepared.Undecided
 	MinMsgTime time.Time // send time of the oldest message not deleted; now if there is none
 	Now        time.Time // cluster time of the reading
 

@@ -184,6 +184,8 @@ func TaggedFields(t *Tags, call Call) {
 		t.Flag(4, TagOnly, &c.AnyTime)
 	case *Clear:
 		t.Flag(1, TagOnly, &c.KeepLeaving)
+	case *Decide:
+		t.Flag(1, FeatureTransactionOutcomes, &c.Remember)
 	case *DeadLetterNow:
 		t.Flag(1, TagOnly, &c.InOrder)
 	case *OpenShard:

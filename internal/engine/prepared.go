@@ -19,12 +19,17 @@ func (m *Machine) listPrepared(c *Call, ask *api.ListPrepared) {
 			c.refuse(m.b.WhyNotServed(c.req.Shard))
 		default:
 			list := m.b.ListPrepared(c.req.Shard, m.now, ask.After, ask.Undecided, min(ask.Max, maxListed))
+			if m.sharedLevel() < api.FeatureTransactionOutcomes { // another node or site could not read the reply
+				for i := range list {
+					list[i].Unasked = false
+				}
+			}
 			c.finish(&Result{Reply: api.Reply{Prepared: list}, hasPrepared: len(list) > 0, displayClock: m.displayClockOf(c.req.Shard)}, nil)
 		}
 	})
 }
 
-// Undecided is the number of a shard's prepared messages about which producers are no longer queried.
+// Undecided is the number of a shard's undecided messages; see api.Prepared.Undecided.
 type Undecided struct {
 	Shard    api.ShardID
 	Messages int64

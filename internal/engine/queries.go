@@ -216,7 +216,8 @@ func (q *queryScheduler) watchUndecided(s *shard) {
 	q.stats.Undecided.Add(undecided - before)
 	a.undecided = undecided
 	if undecided > before {
-		q.cfg.Logger.Warn("prepared messages are undecided: their producers did not answer the maximum number of status checks; list the messages with cmq queue undecided, and commit or roll them back with cmq queue decide",
+		q.cfg.Logger.Warn("prepared messages are undecided: their producers are not connected, or did not answer; "+
+			"start the producers, or list the messages with cmq queue undecided and use cmq queue decide",
 			"set", q.cfg.Set, "queue", q.cfg.queueName(s.id.Queue()), "shard", s.id, "undecided", undecided, "prepared", all)
 		a.quietUntil = q.now + undecidedLogInterval
 	}

@@ -90,10 +90,11 @@ func TestNoQueryWithoutWaitingFrontend(t *testing.T) {
 	r := newRig(t)
 	r.open(transactional)
 	ids := r.prepare(1, "a")
+	r.pass(time.Minute) // until it is undecided
 	before := r.index
 	r.pass(time.Hour)
 	require.Equal(t, before+1, r.index, "only the end of the metering hour needs an entry")
-	require.EqualValues(t, 0, r.status().Undecided)
+	require.EqualValues(t, 1, r.status().Undecided)
 	late, _ := r.parkQueryCall(2, 0)
 	require.Equal(t, ids, asked(late))
 	require.Equal(t, 1, late.got.Reply.Queries[0].Count)

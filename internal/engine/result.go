@@ -29,7 +29,7 @@ type Stats struct {
 	Committed, RolledBack atomic.Uint64 // prepared messages that were decided
 	Asked                 atomic.Uint64 // queries about prepared messages passed to front ends
 	Prepared              atomic.Int64  // prepared messages in this replica's state
-	Undecided             atomic.Int64  // prepared messages about which producers are no longer queried; 0 unless this replica leads
+	Undecided             atomic.Int64  // undecided messages; 0 unless this replica leads
 }
 
 // complete gives a call the result of its operation.

@@ -279,7 +279,10 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 		if call.Action != api.EvictFailed {
 			return call, nil, false
 		}
-	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.DropShard, *api.Transfer,
+	case *api.Decide:
+		remember := m.sharedLevel() >= api.FeatureTransactionOutcomes
+		return &api.Decide{Decisions: call.Decisions, Remember: remember}, nil, false
+	case *api.Send, *api.Prepare, *api.OpenSession, *api.DropShard, *api.Transfer,
 		*api.Discard, *api.ChangeDelay, *api.ReplayPage, *api.RaiseLevel, *api.Handover, *command.SetClock:
 		return call, nil, false
 	case *api.Clear:

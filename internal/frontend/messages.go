@@ -21,7 +21,8 @@ import (
 //	OpenSession       ID must not be 0.
 //	Prepare           Interval 0 selects the queue's setting. For Origin.Conn see Producers. ErrTransaction if the queue is not
 //	                  transactional.
-//	Decide            Each entry of Errors is nil, ErrNotPrepared (unknown or already decided) or ErrTransaction.
+//	Decide            Each entry of Errors is nil, ErrAlreadyCommitted, ErrAlreadyRolledBack, ErrNotPrepared (unknown)
+//	                  or ErrTransaction.
 //	ListPrepared      Ordered by id. Fewer than Max results mean the end of the list.
 //	Peek              Returns up to 16 messages in their current state and changes nothing.
 //	Job               Starts a JobSpec, whose queues are named by Target and Source, or sets the State of the job with this ID.

@@ -12,8 +12,8 @@ import (
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
-// decide commits and rolls back prepared messages. It returns one error per decision, in order: nil, ErrNotPrepared, or
-// ErrTransaction if the queue is not transactional.
+// decide commits and rolls back prepared messages. It returns one error per decision, in order: nil,
+// ErrAlreadyCommitted, ErrAlreadyRolledBack, ErrNotPrepared, or ErrTransaction if the queue is not transactional.
 func (c *call) decide(ctx context.Context, t *retrier, decisions []api.Decision) (*api.Reply, error) {
 	all := &api.Reply{Errors: make([]*api.Error, len(decisions))}
 	for i := range all.Errors {
@@ -33,12 +33,12 @@ func (c *call) decide(ctx context.Context, t *retrier, decisions []api.Decision)
 	return all, err
 }
 
-// decideAt sends to a shard the decisions that no other shard has executed.
+// decideAt sends to a shard the decisions that no other shard has executed or remembered.
 func (c *call) decideAt(ctx context.Context, t *retrier, shard api.Shard, decisions []api.Decision, errs []*api.Error) error {
 	part := new(api.Decide)
 	var places []int
 	for i, d := range decisions {
-		if errs[i] != nil {
+		if !isFinal(errs[i]) {
 			part.Decisions, places = append(part.Decisions, d), append(places, i)
 		}
 	}
@@ -53,11 +53,16 @@ func (c *call) decideAt(ctx context.Context, t *retrier, shard api.Shard, decisi
 		return fmt.Errorf("set %d returned %d results for %d transaction decisions", shard.Set, len(reply.Errors), len(places))
 	}
 	for i, place := range places {
-		if reply.Errors[i] == nil {
-			errs[place] = nil
+		if isFinal(reply.Errors[i]) {
+			errs[place] = reply.Errors[i]
 		}
 	}
 	return nil
+}
+
+// isFinal reports whether the result of a decision comes from the shard that had the message.
+func isFinal(e *api.Error) bool {
+	return e == nil || e.Equal(api.ErrAlreadyCommitted) || e.Equal(api.ErrAlreadyRolledBack)
 }
 
 // Transactional lists, from up-to-date metadata, the owner's queues that accept prepared messages.

@@ -46,7 +46,7 @@ func TestDecisionsFindTheirShards(t *testing.T) {
 	require.Equal(t, 8, committed)
 	errs, err = r.Confirm(t.Context(), "me", "q", decisions[2:4])
 	require.NoError(t, err)
-	require.Equal(t, []*api.Error{api.ErrNotPrepared, api.ErrNotPrepared}, errs)
+	require.Equal(t, []*api.Error{api.ErrAlreadyRolledBack, api.ErrAlreadyCommitted}, errs)
 }
 
 func TestOrdinaryQueueHasNothingToDecide(t *testing.T) {

@@ -250,6 +250,11 @@ func taggedReplyFields(t *api.Tags, p *api.Reply) {
 		t.Form.Duration(&p.Messages[i].Uncounted)
 	}
 	t.Flag(12, api.FeatureFilteredPosts, &p.Discarded)
+	unasked := slices.ContainsFunc(p.Prepared, func(m api.Prepared) bool { return m.Unasked })
+	t.Flag(16, api.FeatureTransactionOutcomes, &unasked)
+	for i := 0; unasked && i < len(p.Prepared); i++ {
+		t.Form.Bool(&p.Prepared[i].Unasked)
+	}
 }
 
 func flag(f *codec.Form, v *bool) bool {

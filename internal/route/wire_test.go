@@ -378,6 +378,11 @@ func TestBytesOfUncountedTime(t *testing.T) {
 	golden.Bytes(t, "reply with uncounted time", versionTagged, encodeAnswer(new(api.Receive), reply, nil))
 }
 
+func TestBytesOfUnaskedMessages(t *testing.T) {
+	reply := &api.Reply{Prepared: []api.Prepared{{ID: 3}, {ID: 4, Next: time.UnixMilli(5), Unasked: true}}}
+	golden.Bytes(t, "reply with unasked messages", versionTagged, encodeAnswer(new(api.ListPrepared), reply, nil))
+}
+
 func TestBytesOfADiscardedPublish(t *testing.T) {
 	reply := &api.Reply{IDs: []api.MsgID{3}, Discarded: true}
 	golden.Bytes(t, "reply to a discarded publish", versionTagged, encodeAnswer(new(api.Publish), reply, nil))

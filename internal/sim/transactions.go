@@ -81,8 +81,12 @@ func (a *actor) decide(ids []api.MsgID, commit bool, then func(op *check.Op)) {
 	a.ask(decide, time.Second, func(ans answer) {
 		if ans.outcome == check.OK {
 			op.Done = make([]bool, len(ids))
-			for i := range ids {
-				op.Done[i] = ans.reply.Errors[i] == nil
+			for i, e := range ans.reply.Errors {
+				op.Done[i] = e == nil
+				if committed := e.Equal(api.ErrAlreadyCommitted); committed || e.Equal(api.ErrAlreadyRolledBack) {
+					op.Earlier = append(op.Earlier, check.Decision{ID: ids[i], Commit: committed})
+					a.w.stats.hit("decisions remembered")
+				}
 			}
 		}
 		a.finish(op, ans)

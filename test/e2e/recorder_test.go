@@ -214,8 +214,13 @@ func (w *recorder) decide(q *client.Queue, ids []string, commit bool) {
 	for i, id := range parseAll[api.MsgID](ids...) {
 		decisions, noted = append(decisions, client.Decision{ID: ids[i], State: state}), append(noted, check.Decision{ID: id, Commit: commit})
 	}
+	var first *check.Op
 	for answered := false; !answered && w.running(); {
 		op := w.invoke(&check.Op{Kind: check.Decide, Queue: q.Name(), Decisions: noted})
+		if first == nil {
+			first = op
+		}
+		op.Call = first.Call // a repeat also succeeds if an earlier attempt was applied
 		err := q.Confirm(w.ctx, decisions...)
 		op.Done, err = acceptedItems(ids, err)
 		answered = w.finish(op, err)

@@ -67,7 +67,7 @@ func (v *pageRequest) decide(q *queueHead) error {
 			break
 		}
 		for i, refusal := range reply.Errors {
-			if refusal != nil {
+			if refusal != nil && !refusal.RepeatsDecision(commit) {
 				failed = append(failed, fmt.Sprintf("%s: %s", batch[i].ID, refusal.Text))
 			} else {
 				done++

@@ -313,8 +313,7 @@ type DiskUser struct {
 	DeliveriesWait bool `json:"deliveriesWait,omitempty"`
 }
 
-// Undecided is a queue with prepared messages whose producers did not answer the maximum number of queries. A user must commit them
-// or roll them back.
+// Undecided is a queue with prepared messages that no producer has decided in the time of their queries.
 type Undecided struct {
 	Owner    string `json:"owner"`
 	Queue    string `json:"queue"`

@@ -149,8 +149,10 @@ var adviceTable = []errorAdvice{
 	{err: api.ErrInTransit, problem: "the message is on its way to another queue", advice: "change it there when it has arrived; see where with: cmq trace ID"},
 	{err: api.ErrJobTarget, problem: "the target queue is the same as the source queue", advice: "give another queue as the target"},
 
-	{err: api.ErrNotPrepared, problem: "no prepared message has this id",
-		advice: "the message is already committed or rolled back, or was never prepared; list the prepared messages with: cmq queue undecided {queue} --all"},
+	{err: api.ErrAlreadyCommitted, advice: "a commit cannot be undone; see where the message is with: cmq trace ID"},
+	{err: api.ErrAlreadyRolledBack, advice: "a rollback cannot be undone; send the message again if it is needed"},
+	{err: api.ErrNotPrepared, problem: "no prepared message has this id, and its outcome is unknown",
+		advice: "it was decided long ago, or never prepared; see cmq trace ID, and: cmq queue undecided {queue} --all"},
 	{err: api.ErrTransaction, problem: "the queue is not transactional", advice: "enable transactions with: cmq queue set {queue} --transactional"},
 	{err: api.ErrNotAllowed, problem: "a dead-letter queue cannot be transactional",
 		advice: "use separate queues for transactions and for dead letters", flags: "transactional"},

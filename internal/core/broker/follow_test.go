@@ -239,7 +239,7 @@ func (c *copies) equal(unit api.ShardID) {
 			if err != nil {
 				c.Fatal(err)
 			}
-			var nowhere queue.Shard
+			nowhere := queue.New(0, api.ShardAttributes{})
 			m.shard.EachPrepared(func(h PreparedMessage) bool { return nowhere.StagePrepared(PreparedMessage{ID: h.ID, Sent: 1}) })
 			s.AdoptStaged(&nowhere, 3)
 			s.meter, s.discards = nil, nil

@@ -241,7 +241,7 @@ func (h *history) prepare(*command.Op) api.Call {
 }
 
 func (h *history) decide(*command.Op) api.Call {
-	c := new(api.Decide)
+	c := &api.Decide{Remember: rapid.Bool().Draw(h.T, "remember")}
 	for _, id := range h.someIDs() {
 		c.Decisions = append(c.Decisions, api.Decision{ID: id, Commit: rapid.Bool().Draw(h.T, "commit")})
 	}
@@ -600,10 +600,10 @@ func (h *history) comparePrepared(asked *Broker, id api.ShardID, s *modelShard, 
 		return true
 	})
 	h.same("due for a query (-model +broker)", s.due(now), due)
-	if at, want := asked.NextQuery(id), s.next(false, 0); at != want {
+	if at, want := asked.NextQuery(id), s.nextQuery(); at != want {
 		h.Fatalf("next query at %d, model %d", at, want)
 	}
-	if at, want := asked.NextUndecided(id, now), s.next(true, now); at != want {
+	if at, want := asked.NextUndecided(id, now), s.nextUndecided(now); at != want {
 		h.Fatalf("next end of waiting at %d, model %d", at, want)
 	}
 	var held, want []api.MsgID

@@ -45,12 +45,15 @@ func (s *modelShard) find(id api.MsgID) *modelPrepared {
 	return nil
 }
 
-func (s *modelShard) decide(decisions []api.Decision, r *Result) (placed []Placed) {
-	for _, d := range decisions {
+func (s *modelShard) decide(c *api.Decide, r *Result) (placed []Placed) {
+	for _, d := range c.Decisions {
 		m := s.find(d.ID)
 		if m == nil {
-			r.Errors = append(r.Errors, api.ErrNotPrepared)
+			r.Errors = append(r.Errors, s.earlierDecision(d.ID))
 			continue
+		}
+		if c.Remember {
+			s.decided = append(s.decided, d)
 		}
 		r.Errors = append(r.Errors, nil)
 		s.prepared = slices.DeleteFunc(s.prepared, func(o *modelPrepared) bool { return o == m })
@@ -61,6 +64,26 @@ func (s *modelShard) decide(decisions []api.Decision, r *Result) (placed []Place
 		}
 	}
 	return placed
+}
+
+func (s *modelShard) earlierDecision(id api.MsgID) *api.Error {
+	switch {
+	case slices.Contains(s.decided, api.Decision{ID: id, Commit: true}):
+		return api.ErrAlreadyCommitted
+	case slices.Contains(s.decided, api.Decision{ID: id}):
+		return api.ErrAlreadyRolledBack
+	}
+	return api.ErrNotPrepared
+}
+
+// undecidedAt returns when the message's last query times out if each remaining query is sent on time.
+func (s *modelShard) undecidedAt(m *modelPrepared) int64 {
+	at := m.next
+	for count, last := m.count, m.last; !last; last = count >= s.a.Transaction.MaxQueryCount {
+		count++
+		at += s.pause(m)
+	}
+	return at
 }
 
 func (s *modelShard) ask(now int64, ids []api.MsgID) (list []api.Query) {
@@ -76,10 +99,10 @@ func (s *modelShard) ask(now int64, ids []api.MsgID) (list []api.Query) {
 	return list
 }
 
-// undecided counts the messages whose last query has timed out.
+// undecided counts the messages whose last query has timed out, or would have.
 func (s *modelShard) undecided(now int64) (n int64) {
 	for _, m := range s.prepared {
-		if m.last && m.next <= now {
+		if s.undecidedAt(m) <= now {
 			n++
 		}
 	}
@@ -89,13 +112,14 @@ func (s *modelShard) undecided(now int64) (n int64) {
 // list returns the prepared messages as an operator sees them.
 func (s *modelShard) list(now int64, after api.MsgID, undecided bool, limit int) (list []api.Prepared) {
 	for _, m := range s.prepared {
-		over := m.last && m.next <= now
+		over := s.undecidedAt(m) <= now
 		if m.id <= after || undecided && !over || len(list) == limit {
 			continue
 		}
 		p := api.Prepared{ID: m.id, Bytes: int(m.bytes), Queries: m.count, Origin: m.origin}
-		if !over {
+		if !m.last || m.next > now {
 			p.Next = time.UnixMilli(m.next)
+			p.Unasked = over
 		}
 		list = append(list, p)
 	}
@@ -114,11 +138,19 @@ func (s *modelShard) due(now int64) (ids []api.MsgID) {
 	return ids
 }
 
-// next returns when the first query is due or, if last is true, when the first final query times out.
-func (s *modelShard) next(last bool, time int64) (at int64) {
+func (s *modelShard) nextQuery() (at int64) {
 	for _, m := range s.prepared {
-		if m.last == last && (!last || m.next > time) && (at == 0 || m.next < at) {
+		if !m.last && (at == 0 || m.next < at) {
 			at = m.next
+		}
+	}
+	return at
+}
+
+func (s *modelShard) nextUndecided(now int64) (at int64) {
+	for _, m := range s.prepared {
+		if end := s.undecidedAt(m); end > now && (at == 0 || end < at) {
+			at = end
 		}
 	}
 	return at

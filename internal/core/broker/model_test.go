@@ -60,6 +60,7 @@ type modelShard struct {
 	numbers  uint64
 	arrived  map[api.ShardID]uint64
 	prepared []*modelPrepared // in the order of ids
+	decided  []api.Decision
 	sessions map[uint64]*modelSession
 	opened   uint64
 	job      Job
@@ -269,7 +270,7 @@ func (s *modelShard) apply(now int64, call api.Call, first uint16, r Result) (Re
 			r.FirstSlot, r.N = first, len(c.Bodies)
 		}
 	case *api.Decide:
-		placed := s.decide(c.Decisions, &r)
+		placed := s.decide(c, &r)
 		return r, placed
 	case *command.RecordQueries:
 		r.Queries = s.ask(now, c.IDs)

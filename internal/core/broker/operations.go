@@ -68,7 +68,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 	case *api.Prepare:
 		b.prepare(s, batch, op, c, r, out)
 	case *api.Decide:
-		b.decide(s, op.Shard, c.Decisions, r, out)
+		b.decide(s, op.Shard, c, r, out)
 	case *command.CorrectUsage:
 		if s.meter != nil {
 			s.meter.Correct(c.Out, c.First)

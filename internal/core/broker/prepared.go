@@ -41,10 +41,10 @@ func (b *Broker) preparedBytes(batch *command.Batch, slot uint16, n int) uint32 
 
 // decide commits or rolls back prepared messages. Each message gets its own result. A committed message gets a position that refers
 // to the entry in which it was prepared.
-func (b *Broker) decide(s *shard, id api.ShardID, decisions []api.Decision, r *Result, out *Output) {
+func (b *Broker) decide(s *shard, id api.ShardID, c *api.Decide, r *Result, out *Output) {
 	at := len(out.errors)
-	for _, d := range decisions {
-		seq, h, err := s.Decide(d.ID, d.Commit)
+	for _, d := range c.Decisions {
+		seq, h, err := s.Decide(b.now(s, 0), d.ID, d.Commit, c.Remember)
 		if err == nil && d.Commit {
 			b.put(event.Committed, 0, Placed{Shard: id, Seq: seq, Index: h.Index, Slot: h.Slot, N: 1, Bytes: h.Bytes, id: h.ID}, out)
 		}

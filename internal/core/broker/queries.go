@@ -206,8 +206,7 @@ func (b *Broker) AfterHoles(id api.ShardID, lane int64, n int, limit uint64) uin
 // PreparedCount counts the prepared messages of all shards.
 func (b *Broker) PreparedCount() int64 { return b.preparedCount }
 
-// Prepared counts the prepared messages of a shard, and those among them that are undecided at now: their producer is no longer
-// queried.
+// Prepared counts the prepared messages of a shard, and those among them that are undecided at now.
 func (b *Broker) Prepared(id api.ShardID, now int64) (all, undecided int64) {
 	if s := b.shards[id]; s != nil {
 		return s.Prepared(b.now(s, now))
@@ -241,8 +240,8 @@ func (b *Broker) NextQuery(id api.ShardID) int64 {
 	return 0
 }
 
-// NextUndecided returns the first time after now at which a prepared message of the shard becomes undecided because its last query
-// times out, or 0 if there is none.
+// NextUndecided returns the first time after now at which a prepared message of the shard becomes undecided,
+// or 0 if there is none.
 func (b *Broker) NextUndecided(id api.ShardID, now int64) int64 {
 	if s := b.shards[id]; s != nil {
 		return s.ownership.toSetTime(s.NextUndecided(b.now(s, now)))

@@ -651,7 +651,7 @@ func TestRules(t *testing.T) {
 			s.at(20).asked(1, id[0])
 			s.at(30).asked(1, id[0])
 			s.reopened()
-			s.at(40).prepared(3, 1)
+			s.at(40).prepared(3, 3) // nobody was asked about two of them
 			s.asked(2, id...)
 			s.reopened()
 			s.prepared(3, 1)

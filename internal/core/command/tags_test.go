@@ -73,6 +73,12 @@ func TestEveryShardAttributeIsEncoded(t *testing.T) {
 	visit("ShardAttributes", reflect.ValueOf(&a).Elem())
 }
 
+func TestBytesOfRememberedDecisions(t *testing.T) {
+	op := Op{Shard: 5, Call: &api.Decide{Decisions: []api.Decision{{ID: 6, Commit: true}}, Remember: true}}
+	data := encodeAt(api.SetLevel(api.FeatureTransactionOutcomes), op)
+	golden.Bytes(t, "batch with remembered decisions", version+api.FeatureTransactionOutcomes, data)
+}
+
 func TestBytesOfAnExpireWithRecordedAges(t *testing.T) {
 	op := Op{Shard: 5, Call: &Expire{Watermarks: []LaneWatermarks{{Low: 6}}, RecordAges: true, FailedBefore: 7}}
 	data := encodeAt(api.SetLevel(api.FeatureRecordedAges), op)

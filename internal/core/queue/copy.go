@@ -43,10 +43,7 @@ func (s *Shard) StagePrepared(h PreparedMessage) bool {
 	if _, had := s.findPrepared(h.ID); had {
 		return false
 	}
-	if s.prepared == nil {
-		s.prepared = newPrepared()
-	}
-	s.prepared.put(preparedEntry{id: h.ID, phase: undecided})
+	s.makePrepared().put(preparedEntry{id: h.ID, phase: undecided})
 	s.SetLocation(h)
 	return true
 }

@@ -19,7 +19,7 @@ func (s *Shard) Weight() int {
 	if s.returned.tree != nil {
 		n += sorted.AsTree(s.returned.tree).Len()
 	}
-	return n + s.failed.weight() + s.ages.weight() + len(s.transfers.listWaiting())
+	return n + s.failed.weight() + s.ages.weight() + len(s.transfers.listWaiting()) + s.decisions.len()
 }
 
 // Freeze returns a read-only copy of the shard for a snapshot: another goroutine may call AppendSnapshot on it while the shard keeps
@@ -31,7 +31,7 @@ func (s *Shard) Freeze() Shard {
 		delayed: s.delayed.copy(), flights: s.flights.copy(), returned: s.returned, prepared: s.prepared.freeze(),
 		sessions: s.sessions.freeze(), kept: s.kept.copy(), epochBase: s.epochBase, replay: s.replay,
 		groups: s.groups.copy(), dedupIDs: s.dedupIDs.copy(), attempts: s.attempts.copy(), failed: s.failed.copy(),
-		ages: s.ages.copy(),
+		ages: s.ages.copy(), decisions: s.decisions.copy(),
 	}
 	if s.job != nil {
 		job := *s.job

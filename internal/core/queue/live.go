@@ -98,6 +98,7 @@ func (s *Shard) Numbers() [16]uint64 {
 	return [...]uint64{
 		l.low, l.floor, l.age, l.cursor, l.tail, l.skip().n + l.purged().n<<32, s.sent, s.counter,
 		uint64(s.flights.len()), s.returned.n + s.failed.len()<<32, s.transfers.total() + s.transfers.number()<<32, s.pending() - l.pending(),
-		uint64(s.PreparedCount()) + s.replay.number(), uint64(s.NextQuery()), opened + uint64(s.groups.len())<<32, uses + uint64(s.dedupIDs.len())<<32,
+		uint64(s.PreparedCount()) + s.replay.number() + uint64(s.decisions.len())<<32,
+		uint64(s.NextQuery()), opened + uint64(s.groups.len())<<32, uses + uint64(s.dedupIDs.len())<<32,
 	}
 }

@@ -66,20 +66,28 @@ func (m dueEntry) before(o dueEntry) bool { return m.at < o.at || m.at == o.at &
 // prepared holds the messages that are neither committed nor rolled back. A shard allocates it only while there are any, and most
 // queues never have any.
 //
-// Invariant: asks indexes the messages in phase toAsk, waits those in lastWait, and undecided counts the others.
+// Invariant: asks indexes the messages in phase toAsk, and waits those in lastWait. ends indexes all messages by
+// undecidedAt, under the shard's policy.
 type prepared struct {
-	all       *sorted.Tree[preparedEntry]
-	asks      *sorted.Tree[dueEntry]
-	waits     *sorted.Tree[dueEntry]
-	undecided uint64
+	all    *sorted.Tree[preparedEntry]
+	asks   *sorted.Tree[dueEntry]
+	waits  *sorted.Tree[dueEntry]
+	ends   *sorted.Tree[dueEntry]
+	policy api.TransactionPolicy
 }
 
-func newPrepared() *prepared {
-	return &prepared{
-		all:   sorted.NewTree(func(a, b preparedEntry) bool { return a.id < b.id }),
-		asks:  sorted.NewTree(dueEntry.before),
-		waits: sorted.NewTree(dueEntry.before),
+// makePrepared returns s.prepared, and creates it if necessary.
+func (s *Shard) makePrepared() *prepared {
+	if s.prepared == nil {
+		s.prepared = &prepared{
+			all:    sorted.NewTree(func(a, b preparedEntry) bool { return a.id < b.id }),
+			asks:   sorted.NewTree(dueEntry.before),
+			waits:  sorted.NewTree(dueEntry.before),
+			ends:   sorted.NewTree(dueEntry.before),
+			policy: s.attributes.Value().Transaction,
+		}
 	}
+	return s.prepared
 }
 
 func (p *prepared) len() int {
@@ -91,13 +99,12 @@ func (p *prepared) len() int {
 
 func (p *prepared) put(h preparedEntry) {
 	sorted.AsTree(p.all).Set(h)
+	sorted.AsTree(p.ends).Set(p.end(&h))
 	switch h.phase {
 	case toAsk:
 		sorted.AsTree(p.asks).Set(dueEntry{h.next, h.id})
 	case lastWait:
 		sorted.AsTree(p.waits).Set(dueEntry{h.next, h.id})
-	default:
-		p.undecided++
 	}
 }
 
@@ -108,13 +115,12 @@ func (p *prepared) take(id api.MsgID) (h preparedEntry, ok bool) {
 	if h, ok = sorted.AsTree(p.all).Delete(preparedEntry{id: id}); !ok {
 		return h, false
 	}
+	sorted.AsTree(p.ends).Delete(p.end(&h))
 	switch h.phase {
 	case toAsk:
 		sorted.AsTree(p.asks).Delete(dueEntry{h.next, id})
 	case lastWait:
 		sorted.AsTree(p.waits).Delete(dueEntry{h.next, id})
-	default:
-		p.undecided--
 	}
 	return h, true
 }
@@ -146,30 +152,26 @@ func (s *Shard) Prepare(now int64, id api.MsgID, bytes []uint32, interval int64,
 	}
 	s.events.Add(event.Event{Kind: event.Prepared, Lane: PreparedLane, Seq: uint64(id), N: uint64(len(bytes)), ID: id})
 	for i, n := range bytes {
-		if s.prepared == nil {
-			s.prepared = newPrepared()
-		}
+		p := s.makePrepared()
 		h := preparedEntry{id: id + api.MsgID(i), bytes: n, interval: max(interval, 0), origin: origin}
-		h.next = until(now, s.queryInterval(&h))
-		s.prepared.put(h)
+		h.next = until(now, h.queryInterval(p.policy))
+		p.put(h)
 	}
 	return nil
 }
 
-// queryInterval returns the time to wait before the message's next query.
-func (s *Shard) queryInterval(h *preparedEntry) int64 {
-	if h.interval > 0 {
-		return h.interval
-	}
-	return max(s.attributes.Value().Transaction.FirstQueryInterval.Milliseconds(), 1)
-}
-
 // Decide commits or rolls back a prepared message. A committed message gets the next position of the main lane, as if it had been
-// sent now. The error is ErrNotPrepared if no prepared message has this id, which includes one that was already decided.
-func (s *Shard) Decide(id api.MsgID, commit bool) (seq uint64, was PreparedMessage, err *api.Error) {
+// sent now. If no prepared message has this id, the error is ErrAlreadyCommitted or ErrAlreadyRolledBack for a
+// remembered decision, and otherwise ErrNotPrepared. For remember, see api.Decide.
+func (s *Shard) Decide(
+	now int64, id api.MsgID, commit, remember bool,
+) (seq uint64, was PreparedMessage, err *api.Error) {
 	h, ok := s.prepared.take(id)
 	if !ok {
-		return 0, was, api.ErrNotPrepared
+		return 0, was, s.decisions.refusal(id)
+	}
+	if remember {
+		s.decisions = s.decisions.with(id, commit, h.count > 0 || h.next <= now)
 	}
 	if s.prepared.len() == 0 {
 		s.prepared = nil
@@ -194,7 +196,7 @@ func (s *Shard) RecordQueries(now int64, ids []api.MsgID, out []api.Query) []api
 		if int64(h.count) >= int64(s.attributes.Value().Transaction.MaxQueryCount) {
 			h.phase = lastWait
 		}
-		h.next = until(now, s.queryInterval(&h))
+		h.next = until(now, h.queryInterval(s.prepared.policy))
 		s.prepared.put(h)
 		s.events.Add(event.Event{Kind: event.Queried, Lane: PreparedLane, Seq: uint64(id), N: 1, Count: uint32(h.count)})
 		out = append(out, api.Query{ID: id, Count: int(h.count), Origin: h.origin})
@@ -229,41 +231,8 @@ func (s *Shard) NextQuery() int64 {
 	return m.at
 }
 
-// NextUndecided returns the first time after now at which a prepared message becomes undecided unless its producer answers, or 0 if
-// there is none.
-func (s *Shard) NextUndecided(now int64) (at int64) {
-	if s.prepared == nil || now == math.MaxInt64 {
-		return 0
-	}
-	sorted.AsTree(s.prepared.waits).Ascend(dueEntry{at: now + 1}, func(m dueEntry) bool {
-		at = m.at
-		return false
-	})
-	return at
-}
-
 // PreparedCount counts the prepared messages.
 func (s *Shard) PreparedCount() int64 { return int64(s.prepared.len()) }
-
-// Prepared counts the prepared messages, and those among them that are undecided at now.
-func (s *Shard) Prepared(now int64) (all, undecided int64) {
-	if s.prepared == nil {
-		return 0, 0
-	}
-	undecided = int64(s.prepared.undecided)
-	sorted.AsTree(s.prepared.waits).Scan(func(m dueEntry) bool {
-		if m.at <= now {
-			undecided++
-		}
-		return m.at <= now
-	})
-	return int64(sorted.AsTree(s.prepared.all).Len()), undecided
-}
-
-// over reports whether the message is undecided at now: its producer is no longer queried.
-func (h *preparedEntry) over(now int64) bool {
-	return h.phase == undecided || h.phase == lastWait && h.next <= now
-}
 
 // List appends to out the prepared messages with ids above after, in ascending order and as of now, until out has max entries. If
 // undecided is true, it lists only undecided messages. Sent is set only for copied messages. The cost is linear in the messages
@@ -276,7 +245,7 @@ func (s *Shard) List(now int64, after api.MsgID, undecided bool, max int, out []
 		if len(out) == max {
 			return false
 		}
-		over := h.over(now)
+		over := h.undecidedAt(s.prepared.policy) <= now
 		if undecided && !over {
 			return true
 		}
@@ -284,8 +253,9 @@ func (s *Shard) List(now int64, after api.MsgID, undecided bool, max int, out []
 		if h.copied != nil {
 			p.Sent = time.UnixMilli(h.copied.sent)
 		}
-		if !over {
+		if !over || h.phase == toAsk {
 			p.Next = time.UnixMilli(h.next)
+			p.Unasked = over
 		}
 		out = append(out, p)
 		return true
@@ -336,10 +306,7 @@ func (s *Shard) readPrepared(r *codec.Reader) {
 			r.Fail()
 			return
 		}
-		if s.prepared == nil {
-			s.prepared = newPrepared()
-		}
-		s.prepared.put(h)
+		s.makePrepared().put(h)
 		last = h.id
 	}
 }

@@ -28,6 +28,7 @@ type Shard struct {
 	transfers *transferList // nil: no message was ever on it
 	failed    *failedSet    // nil: there are no failed messages
 	prepared  *prepared     // nil: nothing is prepared
+	decisions *decisions    // nil: none is remembered
 	sessions  *sessions     // nil: no session was ever opened
 	job       *Job          // the newest; nil: there was none
 	replay    *Replay       // the newest; nil: there was none
@@ -70,6 +71,7 @@ func (s *Shard) storeAttributes(a api.ShardAttributes) {
 		a.MaxInFlight = api.DefaultMaxInFlight
 	}
 	s.attributes = unique.Make(a)
+	s.prepared.setPolicy(a.Transaction)
 }
 
 // Attributes returns the shard's current settings.

@@ -30,6 +30,7 @@ import (
 //	opened, uses, n, n × session  by id; only 0 if no session was ever opened
 //	replay                        only if the counter has the flag hasReplay; see replay_snapshot.go
 //	ages                          only if the counter has the flag hasAges; see ages.go
+//	decisions                     only if the counter has the flag hasDecisions; see decisions.go
 //
 //	lane      due, low, floor-low, age-low (two's complement), cursor-floor, tail-cursor, skip, purged
 //	spans     n, n × (lo - previous end, length)
@@ -65,6 +66,9 @@ func (s *Shard) AppendSnapshot(b []byte) []byte {
 	if s.ages != nil {
 		counter |= hasAges
 	}
+	if s.decisions != nil {
+		counter |= hasDecisions
+	}
 	if s.failed != nil {
 		b = s.failed.append(appendNumbers(b, counter|hasFailed, s.sent))
 	} else {
@@ -82,7 +86,8 @@ func (s *Shard) AppendSnapshot(b []byte) []byte {
 	s.flights.ascending(func(f *flight) {
 		b = appendNumbers(b, f.counter, uint64(f.lane), f.seq, uint64(f.deadline), uint64(f.first), uint64(f.count)|uint64(f.pause)<<32)
 	})
-	return s.appendAges(s.appendReplay(s.appendSessions(s.appendPrepared(s.appendWaiting(s.appendRuns(b))))))
+	b = s.appendAges(s.appendReplay(s.appendSessions(s.appendPrepared(s.appendWaiting(s.appendRuns(b))))))
+	return s.decisions.append(b)
 }
 
 func (s *Shard) appendLanes(b []byte) []byte {
@@ -168,7 +173,8 @@ func (s *Shard) ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace 
 	held, waiting := s.counter&hasHeldLanes != 0, s.counter&hasWaiting != 0
 	replayed := s.counter&hasReplay != 0
 	recordsAges := s.counter&hasAges != 0
-	s.counter &^= hasHeldLanes | hasWaiting | hasReplay | hasAges
+	decided := s.counter&hasDecisions != 0
+	s.counter &^= hasHeldLanes | hasWaiting | hasReplay | hasAges | hasDecisions
 	if s.counter&hasFailed != 0 {
 		s.counter -= hasFailed
 		s.failed = readFailedSet(r)
@@ -207,6 +213,9 @@ func (s *Shard) ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace 
 	}
 	if recordsAges {
 		s.ages = readAges(r)
+	}
+	if decided {
+		s.decisions = readDecisions(r)
 	}
 	s.now = 0 // the time of the last operation is unknown
 	if r.Bad() || !s.consistent() || !s.failedAreConsistent() {

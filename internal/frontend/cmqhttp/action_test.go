@@ -48,13 +48,18 @@ func TestPreparedMessages(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.clock.Advance(7 * time.Second)
-	r.want(r.do("ListPreparedMessages", "queueName=orders", "undecided=1"), list(entry(1, "1", "0", "1")))
+	r.want(r.do("ListPreparedMessages", "queueName=orders", "undecided=1"),
+		list(entry(1, "1", "0", "1"), entry(2, "0", "1700000007", "1"), entry(3, "0", "1700000007", "1")))
 
 	r.want(r.do("ConfirmTransaction", "queueName=orders", "msgId.1=#1", "msgId.2=#2", "state=1"), success)
 	r.want(r.do("ConfirmTransaction", "queueName=orders", "msgId.1=#1", "msgId.2=#3", "msgId.3=x", "state=2"),
-		`{"code":6040,"message":"(10760)transaction confirmation partially failed","requestId":"1","errorList":[{"code":4490,"message":"(10770)message id is invalid","msgId":"#1"},{"code":4490,"message":"(10770)message id is invalid","msgId":"x"}]}`)
+		`{"code":6040,"message":"(10760)transaction confirmation partially failed","requestId":"1","errorList":[`+
+			`{"code":4490,"message":"(10770)the message is already committed","msgId":"#1"},`+
+			`{"code":4490,"message":"(10770)message id is invalid","msgId":"x"}]}`)
 	r.want(r.do("ConfirmTransaction", "queueName=orders", "msgId.0=#1", "state=2"),
-		`{"code":6040,"message":"(10750)transaction confirmation failed","requestId":"1","errorList":[{"code":4490,"message":"(10770)message id is invalid","msgId":"#1"}]}`)
+		`{"code":6040,"message":"(10750)transaction confirmation failed","requestId":"1","errorList":[`+
+			`{"code":4490,"message":"(10770)the message is already committed","msgId":"#1"}]}`)
+	r.want(r.do("ConfirmTransaction", "queueName=orders", "msgId.1=#1", "state=1"), success)
 	for wrong, refused := range map[string]string{
 		"":                     "(10390)lacked of required parameter state",
 		"state=0&msgId.1=1":    "(10350)parameter state value or length is out of range",

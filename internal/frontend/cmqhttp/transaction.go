@@ -46,7 +46,7 @@ func (c *call) appendPrepared(p *api.Prepared) {
 	c.number("queryCount", int64(p.Queries))
 	c.unix("nextQueryTime", p.Next)
 	undecided := int64(0)
-	if p.Next.IsZero() {
+	if p.Undecided() {
 		undecided = 1
 	}
 	c.number("undecided", undecided)
@@ -96,7 +96,9 @@ func (c *call) confirmTransaction() error {
 		return err
 	}
 	for i, refusal := range reply.Errors {
-		refusals[positions[i]] = refusal
+		if !refusal.RepeatsDecision(state == stateCommit) {
+			refusals[positions[i]] = refusal
+		}
 	}
 	c.partialReply("msgId", texts, refusals, api.ErrConfirmPart, api.ErrConfirm)
 	return nil

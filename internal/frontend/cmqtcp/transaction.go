@@ -108,6 +108,7 @@ func (r *request) decided(decisions []api.Decision, reply *api.Reply, err error)
 		}
 		if reply.Errors[i] != nil {
 			list[i].state = stateUnknown
+			list[i].err = withPublishedText(reply.Errors[i])
 			failed++
 		}
 	}
@@ -126,4 +127,13 @@ func (r *request) decided(decisions []api.Decision, reply *api.Reply, err error)
 		b.confirmation(h, r.target.Name(), list)
 	}
 	r.c.unlockOutbox()
+}
+
+// withPublishedText gives a remembered decision the text that Tencent's clients get for every message that is not
+// prepared. They ignore the reason, from which the Go SDK learns the decision.
+func withPublishedText(e *api.Error) *api.Error {
+	if e.Is(api.ErrNotPrepared) {
+		return api.ErrNotPrepared.Variant(e.Reason, api.ErrNotPrepared.Phrase)
+	}
+	return e
 }

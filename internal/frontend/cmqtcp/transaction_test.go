@@ -56,6 +56,16 @@ func TestTransactions(t *testing.T) {
 		require.EqualValues(t, api.ErrNotPrepared.Module, a.TransactionConfirmReply.Item[0].GetErrCode())
 		require.Equal(t, []string{"c"}, bodiesOf(consumer.call(batchReceiveFrom(3, "jtx", 16, 0))))
 
+		a = producer.call(decide(6, "jtx", ids[0], stateCommit, ids[1], stateCommit))
+		require.EqualValues(t, api.ErrConfirm.Module, a.GetResult(), "Tencent's clients see a repeat fail")
+		for i, reason := range []string{"already_committed", "already_rolled_back"} {
+			item := a.TransactionConfirmReply.Item[i]
+			require.EqualValues(t, stateUnknown, item.GetState())
+			require.EqualValues(t, 10770, item.GetErrCode())
+			require.Equal(t, "message id is invalid", item.GetErrMsg())
+			require.Equal(t, reason, item.GetReason())
+		}
+
 		one := decide(4, "jtx", ids[0], stateCommit)
 		one.IsOneway = proto.Int32(1)
 		producer.send(one)

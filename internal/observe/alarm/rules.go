@@ -58,7 +58,7 @@ func builtIn() []*api.AlarmRule {
 		Advice: "Consume or move the messages, or raise the retention. Otherwise they are lost.",
 	}, {
 		Name: "undecided-transactions", Scopes: queues, Metric: api.MetricUndecided, ClearForSeconds: minute, Severity: api.Warning,
-		Advice: "List the transactions with cmq queue undecided, and commit or roll them back with cmq queue decide.",
+		Advice: "Start the queue's producer. List what remains with cmq queue undecided, then use cmq queue decide.",
 	}, {
 		Name: "disk-filling", Scopes: nodes, Metric: api.MetricDiskFullIn, Below: true, Threshold: day, ForSeconds: minute,
 		Clear: new(2.0 * day), ClearForSeconds: minute, Severity: api.Critical,

@@ -107,7 +107,8 @@ func newCollector(src *Sources) *collector {
 		quarantined: perSet("cmq_messages_quarantined_total", "Messages deleted because they were unreadable on every replica."),
 		prepared:    perSet("cmq_messages_prepared", "Prepared messages in this replica: sent in a transaction, and neither committed nor rolled back yet."),
 		undecided: perSet("cmq_messages_undecided",
-			"Prepared messages whose producers have answered none of the queue's maxQueryCount status queries. Reported by the leader; 0 on other nodes."),
+			"Prepared messages that no producer has decided in the time of the queue's maxQueryCount status queries. "+
+				"Reported by the leader; 0 on other nodes."),
 		committed:  perSet("cmq_messages_committed_total", "Prepared messages committed by this node as leader."),
 		rolledBack: perSet("cmq_messages_rolled_back_total", "Prepared messages rolled back by this node as leader."),
 		asked:      perSet("cmq_transaction_queries_total", "Status queries sent to producers about their prepared messages, by this node as leader."),

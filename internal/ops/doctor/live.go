@@ -295,7 +295,8 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, authFails bool
 		list = append(list, Finding{Warning, subject + ", queue " + u.Queue,
 			fmt.Sprintf("%s undecided: prepared in a transaction that the producer has neither committed nor rolled back", countNoun(int(u.Messages), "message is", "messages are")),
 			"Consumers cannot receive these messages, and they count towards the queue's message limit until you commit them or roll them back.",
-			fmt.Sprintf("List them (cmq queue undecided %s), ask the owners of the producers whether each transaction succeeded, and commit or roll back the messages (cmq queue decide).", u.Queue)})
+			fmt.Sprintf("Start their producers. List what remains (cmq queue undecided %s), ask the producers' owners "+
+				"whether each transaction succeeded, and commit or roll back (cmq queue decide).", u.Queue)})
 	}
 	list = append(list, judgeData(subject, t)...)
 	list = append(list, judgeSpeed(subject, t)...)

@@ -19,6 +19,7 @@
 //	T1 no undecided message is delivered
 //	T2 no rolled-back message is delivered, and no message is decided twice
 //	T3 no undecided message is lost
+//	T4 a remembered decision is the one that was applied
 //
 // A delete by receipt (receipts.go) may also use an earlier delivery of an unlocked message; I6 and I7 allow for that.
 //

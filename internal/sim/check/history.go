@@ -131,6 +131,7 @@ type Op struct {
 	Messages []Delivery  `json:"messages,omitempty"`
 	Done     []bool      `json:"done,omitempty"` // per handle or decision: true if applied, false if rejected
 	Counts   *Counts     `json:"counts,omitempty"`
+	Earlier  []Decision  `json:"earlier,omitempty"` // of a Decide: the remembered decisions that rejected its own
 }
 
 // Delivery is one message of a Receive.

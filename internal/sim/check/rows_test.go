@@ -279,6 +279,20 @@ func badTransactions() []badHistory {
 			st.decide(30*ms, p, true).Done[0] = false
 			st.decide(40*ms, p, false).Done[0] = false
 		}),
+		bad("T4", "a rollback is remembered as a commit", func(st *historyBuilder, s *Op) {
+			p := st.prepare(20*ms, "p")
+			st.decide(30*ms, p, false)
+			late := st.decide(40*ms, p, true)
+			late.Done[0] = false
+			late.Earlier = late.Decisions
+		}),
+		bad("T4", "a decision that nobody made is remembered", func(st *historyBuilder, s *Op) {
+			p := st.prepare(20*ms, "p")
+			st.decide(30*ms, p, true).Outcome = Info
+			late := st.decide(40*ms, p, true)
+			late.Done[0] = false
+			late.Earlier = []Decision{{ID: p.IDs[0]}}
+		}),
 		bad("S1", "another id for the repetition", func(st *historyBuilder, s *Op) {
 			st.resend(20*ms, s, OK).IDs = []api.MsgID{77}
 		}),

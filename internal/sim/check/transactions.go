@@ -1,5 +1,7 @@
 package check
 
+import "slices"
+
 // decisionResult is the decision of one Decide about one message.
 type decisionResult struct {
 	op     *Op
@@ -66,6 +68,24 @@ func (c *checker) checkTransaction(m *message) {
 	}
 	for _, d := range m.deliveries {
 		c.checkCommitted(m, d, first)
+	}
+	for _, d := range m.decisions {
+		for _, earlier := range d.op.Earlier {
+			if earlier.ID == m.id {
+				c.checkRemembered(m, d.op, earlier.Commit, first)
+			}
+		}
+	}
+}
+
+// checkRemembered checks that op was told the truth about an earlier decision (T4).
+func (c *checker) checkRemembered(m *message, op *Op, commit bool, first *decisionResult) {
+	possible := slices.ContainsFunc(m.decisions, func(d decisionResult) bool {
+		return d.commit == commit && (d.done || d.op.Outcome == Info) && d.op.Call <= op.Return
+	})
+	contradicted := first != nil && first.commit != commit
+	if !possible || contradicted || (!commit && len(m.deliveries) > 0) {
+		c.violation("T4", "%s: decide %d was wrongly told that message %d had commit=%v", op.Queue, op.ID, m.id, commit)
 	}
 }
 

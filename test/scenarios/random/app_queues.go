@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -196,7 +197,26 @@ func (a *app) transactions() {
 
 	b.owe(bodies[2])
 	committed.Store(ids[2])
+	producer.Close()
+	restarted := a.connect(client.WithChecker(queue, answer))
+	defer restarted.Close()
+	get(a, "a restarted producer uses its queue", restarted.Queue(queue).Attributes)
 	b.await(requestLimit)
+
+	a.maybeMove(adminapi.Subject{Name: queue})
+	late := func(id string) (result error) {
+		a.must("a late decision is answered", func(ctx context.Context) error {
+			result = a.queue(queue).Confirm(ctx, client.Decision{ID: id, State: client.Commit})
+			if errors.Is(result, client.ErrNotPrepared) { // a shard that was sealed and drained takes its memory along
+				return nil
+			}
+			return result
+		})
+		return result
+	}
+	lost, delivered := late(ids[1]), late(ids[2])
+	a.expect(lost != nil && !errors.Is(lost, client.ErrAlreadyCommitted), "a rollback stands", lost)
+	a.expect(!errors.Is(delivered, client.ErrAlreadyRolledBack), "a commit stands", delivered)
 }
 
 // reminders are delayed messages. One comes at its time, one is cancelled, and one is brought forward.

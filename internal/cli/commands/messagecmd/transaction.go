@@ -31,9 +31,9 @@ type preparedView struct {
 func queueUndecided(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "undecided NAME", Short: "list prepared messages whose producers did not commit or roll back", Args: cmdline.ExactArgs("NAME"),
-		Long: "Lists the undecided messages of a transactional queue. These are prepared messages whose producers were queried --max-queries times\n" +
-			"and gave no decision. They stay prepared until they are committed or rolled back; see cmq queue decide. --all lists all prepared\n" +
-			"messages.",
+		Long: "Lists the undecided messages of a transactional queue: no producer has decided them in the time\n" +
+			"of their --max-queries queries. If no producer was connected, one is asked when it connects.\n" +
+			"Otherwise they stay prepared until cmq queue decide. --all lists all prepared messages.",
 	}
 	all := cmd.Flags().Bool("all", false, "also list prepared messages whose producers the cluster is still asking to commit or roll back")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -77,6 +77,9 @@ func showPrepared(a *app.App, list []client.PreparedMessage, now time.Time) erro
 			at := m.NextQuery.UTC()
 			v.NextQuery, next = &at, at.Format(time.RFC3339)
 		}
+		if m.Undecided && v.NextQuery != nil {
+			next = "when a producer connects"
+		}
 		if m.Producer != "" {
 			from += ", " + m.Producer
 		}
@@ -108,7 +111,7 @@ func queueDecide(a *app.App) *cobra.Command {
 }
 
 // decide commits or rolls back prepared messages, and prints the result for each. It returns an error if a message does not exist or
-// was already decided.
+// was decided the other way.
 func decide(ctx context.Context, a *app.App, q *client.Queue, state client.State, ids []string) error {
 	list := make([]client.Decision, len(ids))
 	for i, id := range ids {
