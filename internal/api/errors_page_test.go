@@ -37,7 +37,7 @@ var explanations = []explained{
 	{ErrParameterRange("NAME"), "The value is outside its [limits](../limits.md), or a name is malformed.", ""},
 	{ErrParameterType("NAME"), "", "A number is digits without spaces or a fraction, and a boolean is `true`, `false`, `1` or `0`."},
 	{ErrParameterBatch("NAME"),
-		"The maximum is 16, or 256 over TCP. A list of headers or keys needs an entry for each message.", ""},
+		"The maximum is 16, or 256 in a wide request. A list of headers or keys needs an entry for each message.", ""},
 	{ErrParameterGap("NAME"), "", "Number the entries of a list without gaps."},
 	{ErrParameterMissing("NAME"), "", ""},
 	{ErrMethod("METHOD"), "", ""},

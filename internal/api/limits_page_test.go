@@ -89,7 +89,7 @@ Each protocol keeps the limits of its original service, although all work on the
 |---|---|---|---|
 | Length of a name | %d | %d | %d, beginning with a letter |
 | Size of a message | 1 MiB | 256 KiB by default, up to 1 MiB | 1 MiB; for a topic, as in SNS |
-| Messages per batch | 10 | 10 | 16, or 256 over TCP |
+| Messages per batch | 10 | 10 | 16, or 256 in a [wide request](cmq/README.md#wide-requests) |
 | Size of a batch | 1 MiB | 256 KiB, or the topic's limit if it is higher | 1 MiB |
 | Failure of a batch | each entry separately | each entry separately | all entries or none |
 | Attributes of a message | 10 | 10 for raw delivery to a queue | 16 headers, or 512 typed attributes |

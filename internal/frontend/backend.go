@@ -52,6 +52,9 @@ func (b *Backend) Start(t Target, call api.Call, done func(*api.Reply, error)) a
 		done(nil, refusal)
 		return api.Answered{}
 	}
+	if each, ok := call.(*DeadLetterEach); ok {
+		return b.startDeadLetters(t, each, done)
+	}
 	if refusal := checkSearch(call); refusal != nil {
 		done(nil, refusal)
 		return api.Answered{}

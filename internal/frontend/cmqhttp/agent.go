@@ -236,7 +236,7 @@ func (c *call) receiveSubscriptionMessage() error {
 	if err != nil {
 		return err
 	}
-	return c.receive(subscription, int(limit), func(messages []api.Message) {
+	return c.receive(subscription, int(limit), func(messages []api.Message) error {
 		c.envelope(nil)
 		c.key("msgInfoList")
 		for i := range messages {
@@ -244,6 +244,7 @@ func (c *call) receiveSubscriptionMessage() error {
 			c.appendPublished(&messages[i])
 		}
 		c.out = append(c.out, ']')
+		return c.send(true)
 	})
 }
 

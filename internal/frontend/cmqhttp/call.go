@@ -28,6 +28,7 @@ type call struct {
 
 	api3     *api3Call // nil unless the request uses API 3.0
 	dryRun   bool      // the action is only checked, see serveDryRun
+	wide     bool      // the request has wide=true
 	hasKeys  bool      // the request has api.MessageKeys, which the response confirms
 	accepted []string  // the settings that the response confirms; see api.Setting.Confirmed
 	lastName string    // the last result of call.name, reused because most requests name the same queue
@@ -55,8 +56,8 @@ type scratch struct {
 	out      []byte // the response
 }
 
-// maxPooledOut is the largest response buffer that is kept for reuse.
-const maxPooledOut = 256 << 10
+// maxPooledOut is the largest response buffer that is kept for reuse. It fits a wide receive of messages of 1 KiB.
+const maxPooledOut = 512 << 10
 
 func (s *Server) newCall(peer httpcall.Peer, r *http1.Request) *call {
 	c, _ := s.calls.Get().(*call)

@@ -58,10 +58,20 @@ func (c *call) startWithHandle(handle api.Handle, to frontend.Target, req api.Ca
 
 // onHandles starts req with the list of receipt handles of the request. A malformed handle fails individually, like an invalid one.
 func (c *call) onHandles(queue frontend.Target, req api.Call, some, all *api.Error) error {
-	texts, err := c.list("receiptHandle")
+	texts, err := c.list("receiptHandle", c.maxEntries())
 	if err != nil {
 		return err
 	}
+	return c.startWithHandles(queue, texts, some, all, func(handles []api.Handle, _ []int) api.Call {
+		*api.HandlesIn(req) = handles
+		return req
+	})
+}
+
+// startWithHandles starts the call that build returns for the well-formed handles, whose indexes in texts it gets too.
+func (c *call) startWithHandles(
+	queue frontend.Target, texts [][]byte, some, all *api.Error, build func([]api.Handle, []int) api.Call,
+) error {
 	refusals := make([]*api.Error, len(texts))
 	positions := make([]int, 0, len(texts)) // indexes in texts of the well-formed handles
 	handles := make([]api.Handle, 0, len(texts))
@@ -73,8 +83,7 @@ func (c *call) onHandles(queue frontend.Target, req api.Call, some, all *api.Err
 			handles = append(handles, handle)
 		}
 	}
-	*api.HandlesIn(req) = handles
-	return c.start(queue, req, func(reply *api.Reply) error {
+	return c.start(queue, build(handles, positions), func(reply *api.Reply) error {
 		for i, refusal := range reply.Errors {
 			refusals[positions[i]] = refusal
 		}

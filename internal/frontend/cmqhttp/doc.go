@@ -20,6 +20,7 @@
 // duplicate name is refused wherever it occurs. Unknown names are ignored.
 //
 // The files are handler.go (checks and dispatch), call.go (the life of a request), server.go (the HTTP server), form.go and params.go
-// (parameters to values), reply.go and json.go (values to bytes), api3*.go (API 3.0), and one file per action or group of actions.
+// (parameters to values), reply.go and json.go (values to bytes), api3*.go (API 3.0), wide.go (large batches of the
+// Go SDK), and one file per action or group of actions.
 // Package httpcall waits for the Backend and limits connections, and package http1 reads and writes HTTP.
 package cmqhttp

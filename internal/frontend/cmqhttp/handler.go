@@ -72,6 +72,7 @@ type Config struct {
 	NodeMemory    int64         // see frontend.ReplyLimits
 	MaxConns      int           // at this limit, new connections evict others, see httpcall.Config; default: 20,000
 	MaxConnsPerIP int           // default: MaxConns
+	MaxWide       int           // messages of a wide send or publish; default and maximum: Limits.ReceiveEntries
 
 	Audit    *frontend.AuditBuffer   // nil disables auditing
 	Requests *frontend.RequestCounts // may be nil
@@ -149,6 +150,7 @@ func New(config Config) *Server {
 	}
 	config.MaxConns = cmp.Or(config.MaxConns, frontend.DefaultMaxConns)
 	config.MaxConnsPerIP = cmp.Or(config.MaxConnsPerIP, config.MaxConns)
+	config.MaxWide = cmp.Or(config.MaxWide, config.Limits.ReceiveEntries)
 	verifier := auth.NewVerifier(auth.Config{
 		Keys: config.Keys, Window: config.Window, Clock: config.Clock, NodeClock: config.NodeClock, Aliases: config.Hosts, AppIDOwner: config.AppIDOwner,
 		AnyKey: config.AnyKey, ClockCheck: config.ClockCheck,
@@ -262,7 +264,7 @@ func (c *call) serve(first bool) error {
 	if c.api3 == nil {
 		c.Action, known = frontend.ParseAction(name)
 	}
-	if err := c.Admit(c.size()); err != nil {
+	if err := c.admit(); err != nil {
 		return err
 	}
 	if c.api3 != nil {
@@ -305,7 +307,7 @@ func (c *call) parse() error {
 	max := c.server.config.Limits.Parameters
 	var err error
 	if c.method == http.MethodPost {
-		c.params, err = httpcall.ParseForm(c.params, c.body, "body", max)
+		err = c.parseBody()
 		if err != nil {
 			return err
 		}

@@ -158,8 +158,8 @@ func (c *call) boolean(name string) (*bool, error) {
 }
 
 // list reads a required list parameter that holds the entries of a batch.
-func (c *call) list(name string) ([][]byte, error) {
-	values, err := c.entries(name, c.server.config.Limits.BatchEntries)
+func (c *call) list(name string, limit int) ([][]byte, error) {
+	values, err := c.entries(name, limit)
 	switch {
 	case err == errTooMany:
 		err = api.ErrParameterBatch(name)

@@ -13,10 +13,11 @@ func (c *call) receiveMessage() error {
 	if err != nil {
 		return err
 	}
-	return c.receive(queue, 1, func(messages []api.Message) {
+	return c.receive(queue, 1, func(messages []api.Message) error {
 		c.envelope(nil)
 		c.out = append(c.out, ',')
 		c.appendMessage(&messages[0])
+		return c.send(true)
 	})
 }
 
@@ -30,7 +31,14 @@ func (c *call) batchReceiveMessage() error {
 	if err != nil {
 		return err
 	}
-	return c.receive(queue, int(max), func(messages []api.Message) {
+	wideMax, err := c.wideReceiveLimit()
+	if err != nil {
+		return err
+	}
+	if wideMax > 0 {
+		return c.receive(queue, wideMax, c.sendPulled)
+	}
+	return c.receive(queue, int(max), func(messages []api.Message) error {
 		c.envelope(nil)
 		c.key("msgInfoList")
 		for i := range messages {
@@ -39,13 +47,14 @@ func (c *call) batchReceiveMessage() error {
 			c.out = append(c.out, '}')
 		}
 		c.out = append(c.out, ']')
+		return c.send(true)
 	})
 }
 
-// receive requests messages and calls write to build the response if there is at least one. It ends early if the client disconnects,
-// and ends without a message if the server stops. The parameter visibilityTimeout is an extension; without it, the queue's setting
-// applies.
-func (c *call) receive(from frontend.Target, limit int, write func([]api.Message)) error {
+// receive requests messages and calls send to write the response if there is at least one. It ends early if the client
+// disconnects, and ends without a message if the server stops. The parameter visibilityTimeout is an extension; without
+// it, the queue's setting applies.
+func (c *call) receive(from frontend.Target, limit int, send func([]api.Message) error) error {
 	seconds, waitGiven, err := c.decimal("pollingWaitSeconds")
 	if err != nil {
 		return err
@@ -63,8 +72,7 @@ func (c *call) receive(from frontend.Target, limit int, write func([]api.Message
 		if len(reply.Messages) == 0 {
 			return api.ErrNoMessage
 		}
-		write(reply.Messages)
-		return c.Deliver(c.backend(), from, reply.Messages, func() error { return c.send(true) })
+		return c.Deliver(c.backend(), from, reply.Messages, func() error { return send(reply.Messages) })
 	})
 }
 

@@ -153,6 +153,9 @@ func (c *call) send(flush bool) error {
 	if c.unavailable {
 		return c.Peer.Respond(http.StatusServiceUnavailable, "Content-Type: "+contentType+"\r\nRetry-After: 0\r\n", c.out, flush)
 	}
+	if c.fromSDK {
+		return c.WriteResponse(http.StatusOK, "Content-Type: "+contentType+"\r\n"+wideHeader, c.out, flush)
+	}
 	return c.WriteResponse(http.StatusOK, "Content-Type: "+contentType+"\r\n", c.out, flush)
 }
 

@@ -37,7 +37,7 @@ func (c *call) batchSendMessage() error {
 // store sends the bodies to the queue, with deduplication if the request belongs to a session. answer writes their ids to the
 // response.
 func (c *call) store(queue frontend.Target, bodies [][]byte, answer func(*api.Reply) error) error {
-	delay, err := c.delay()
+	delay, delays, err := c.delays(len(bodies))
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,8 @@ func (c *call) store(queue frontend.Target, bodies [][]byte, answer func(*api.Re
 	if err != nil {
 		return err
 	}
-	return c.start(queue, &api.Send{Bodies: bodies, Attributes: attributes, Delay: delay, Session: session}, answer)
+	send := &api.Send{Bodies: bodies, Attributes: attributes, Delay: delay, Delays: delays, Session: session}
+	return c.start(queue, send, answer)
 }
 
 // attributes reads everything but the bodies of the messages.
@@ -152,12 +153,15 @@ func (c *call) oneBody() ([][]byte, error) {
 
 // batchBodies is like oneBody, for a batch.
 func (c *call) batchBodies() ([][]byte, error) {
-	bodies, err := c.list(c.bodyParameter())
+	bodies, err := c.list(c.bodyParameter(), c.maxEntries())
 	if err != nil {
 		return nil, err
 	}
 	limits := &c.server.config.Limits
-	total, err := frontend.CheckBatch(limits, bodies, limits.BatchEntries)
+	if frontend.ExceedsWideShare(limits, len(bodies), c.server.config.MaxWide) {
+		return nil, frontend.ErrTooWide
+	}
+	total, err := frontend.CheckBatch(limits, bodies, c.maxEntries())
 	if err != nil {
 		return nil, err
 	}
@@ -186,4 +190,29 @@ func (c *call) delay() (time.Duration, error) {
 		return 0, refusal
 	}
 	return delay, nil
+}
+
+// delays returns the delay of all n messages or, from a wide request, that of each.
+func (c *call) delays(n int) (ofAll time.Duration, ofEach []time.Duration, err error) {
+	if !c.hasList("delaySeconds") {
+		ofAll, err = c.delay()
+		return ofAll, nil, err
+	}
+	texts, err := c.listOf("delaySeconds", n)
+	if err != nil {
+		return 0, nil, err
+	}
+	seconds := make([]int64, n)
+	for i, text := range texts {
+		var isNumber bool
+		seconds[i], isNumber = parseDecimal(text)
+		if !isNumber {
+			return 0, nil, api.ErrParameterType("delaySeconds")
+		}
+	}
+	ofEach, refusal := frontend.ReadDelays(&c.server.config.Limits, seconds, n)
+	if refusal != nil {
+		return 0, nil, refusal
+	}
+	return 0, ofEach, nil
 }

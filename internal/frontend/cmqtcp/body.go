@@ -81,6 +81,7 @@ type sendView struct {
 	hasQueue           bool
 	bodies             [][]byte
 	delay              uint32
+	delays             []uint64 // of each message
 	transaction        int32
 	firstQueryInterval int32
 	session            sessionView
@@ -93,11 +94,13 @@ func (v *sendView) merge(b []byte) error {
 		switch {
 		case f.isData(1):
 			v.queue, v.hasQueue = f.data, true
-		case f.isData(2), f.isData(fieldBodyWithAttributes):
+		case f.isData(2), f.isData(fieldBodyWithAttributes), v.batch && f.isData(fieldBodyWithDelay):
 			if !v.batch {
 				v.bodies = v.bodies[:0]
 			}
 			v.bodies = appendBounded(v.bodies, f.data)
+		case v.batch && f.num == fieldDelays:
+			v.delays = f.ints(v.delays, fieldDelays)
 		case f.isInt(3):
 			v.delay = uint32(f.int)
 		case f.isInt(4):
@@ -262,6 +265,10 @@ type deadLetterView struct {
 	hasQueue bool
 	handles  []uint64
 	reason   []byte // error
+
+	// A request with one error for each message has its handles under a second number, so that a server that would
+	// ignore these errors finds no handles.
+	reasons [][]byte
 }
 
 func (v *deadLetterView) merge(b []byte) error {
@@ -272,6 +279,10 @@ func (v *deadLetterView) merge(b []byte) error {
 			v.queue, v.hasQueue = f.data, true
 		case f.isData(3):
 			v.reason = f.data
+		case f.num == 4:
+			v.handles = f.ints(v.handles, 4)
+		case f.isData(5):
+			v.reasons = appendBounded(v.reasons, f.data)
 		default:
 			v.handles = f.ints(v.handles, 2)
 		}

@@ -16,14 +16,24 @@ func (c *conn) deadLetter() {
 	if refused == nil {
 		refused = c.checkHandleCount(v.handles)
 	}
+	if refused == nil && len(v.reasons) > 0 && len(v.reasons) != len(v.handles) {
+		refused = api.ErrParameterBatch("errors")
+	}
 	if refused != nil {
 		r.respond(refused)
 		return
 	}
-	handles, reason := toHandles(v.handles), api.TruncateReason(string(v.reason))
+	handles := toHandles(v.handles)
 	if c.begin(r) {
-		r.start(&api.DeadLetterNow{Handles: handles, Reason: reason}, func(reply *api.Reply, err error) {
+		r.start(v.call(handles), func(reply *api.Reply, err error) {
 			r.settled(handles, reply, err, api.ErrDeadLetterNowPart, api.ErrDeadLetterNowBatch)
 		})
 	}
+}
+
+func (v *deadLetterView) call(handles []api.Handle) api.Call {
+	if len(v.reasons) == 0 {
+		return &api.DeadLetterNow{Handles: handles, Reason: api.TruncateReason(string(v.reason))}
+	}
+	return frontend.NewDeadLetterEach(handles, v.reasons)
 }

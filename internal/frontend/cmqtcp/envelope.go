@@ -32,7 +32,6 @@ const (
 	fieldOneWay  = 9
 	firstBody    = 20 // this and all higher numbers are command bodies
 	fieldPulled  = 26
-	fieldPulls   = 27
 	fieldDeleted = 28
 	fieldMsgIDs  = 29
 
@@ -67,6 +66,9 @@ const (
 	// A client that sends typed or system attributes uses that number, so that a server that would ignore them finds no body.
 	fieldHeaders            = 10001
 	fieldBodyWithAttributes = 10100
+	// Within the body of a batch send: one delay for each message, and for the same reason a third number of msgBody.
+	fieldBodyWithDelay = 10101
+	fieldDelays        = 10102
 )
 
 // envelope is the view of a received CMQProto. Its body points into the frame.

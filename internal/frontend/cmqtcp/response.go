@@ -2,11 +2,11 @@ package cmqtcp
 
 import (
 	"encoding/binary"
-	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend/pulled"
 )
 
 // As in the published service, a response is an envelope that always has result and error, followed by at most one body:
@@ -115,108 +115,20 @@ func (b *batch) ids(h head, ids []api.MsgID, hasKeys bool, duplicates int, dupli
 }
 
 // message encodes the response to a single receive.
-func (b *batch) message(h head, salts api.IDSalts, m *api.Message) {
-	fields := encodeFields(salts, m)
-	size := sizeMessage(m) + len(fields)
-	b.buf = h.appendTo(b.buf, sizeBytes(fieldPulled, size))
-	b.buf = appendLength(b.buf, fieldPulled, size)
-	b.pulled(m, fields)
+func (b *batch) message(h head, salts api.IDSalts, received *api.Message) {
+	m := pulled.New(salts, received)
+	b.buf = h.appendTo(b.buf, sizeBytes(fieldPulled, m.Size))
+	b.buf = m.AppendHead(b.buf, fieldPulled)
+	b.bytes(m.Body)
+	b.buf = m.AppendTail(b.buf)
 }
 
 // messages encodes the response to a batch receive.
 func (b *batch) messages(h head, salts api.IDSalts, messages []api.Message) {
-	var fields [][]byte // ends with the last message that has any
-	size := 0
-	for i := range messages {
-		encoded := encodeFields(salts, &messages[i])
-		if encoded != nil {
-			fields = append(append(fields, make([][]byte, i-len(fields))...), encoded)
-		}
-		size += sizeBytes(1, sizeMessage(&messages[i])+len(encoded))
-	}
-	b.buf = h.appendTo(b.buf, sizeBytes(fieldPulls, size))
-	b.buf = appendLength(b.buf, fieldPulls, size)
-	for i := range messages {
-		var encoded []byte
-		if i < len(fields) {
-			encoded = fields[i]
-		}
-		b.buf = appendLength(b.buf, 1, sizeMessage(&messages[i])+len(encoded))
-		b.pulled(&messages[i], encoded)
-	}
+	list := pulled.NewBatch(salts, messages)
+	b.buf = h.appendTo(b.buf, list.Size())
+	list.Encode(&b.buf, b.bytes)
 }
-
-// Fields of cmq_pull_msg_rsp. There is no field 2. Fields 9 to 11, and the extensions 10000 and 10001, are set only for dead
-// letters.
-const (
-	pulledID           = 1
-	pulledHandle       = 3
-	pulledBody         = 4
-	pulledEnqueued     = 5
-	pulledNextVisible  = 6
-	pulledFirstDequeue = 7
-	pulledDequeueCount = 8
-	pulledSourceQueue  = 9
-	pulledSourceTime   = 10    // when the message was sent to the source queue
-	pulledSourceCount  = 11    // how often it was received from the source queue
-	pulledSourceCause  = 10000 // why it was dead-lettered
-	pulledSourceError  = 10001 // the error text of the consumer that dead-lettered it
-	pulledFields       = 10002 // the first of api.MessageFields, which have consecutive numbers
-)
-
-// encodeFields encodes those api.MessageFields that a message has.
-func encodeFields(salts api.IDSalts, m *api.Message) []byte {
-	if m.Attributes.IsZero() {
-		return nil
-	}
-	fields, encoded := m.Fields(salts.Of(m.ID)), make([]byte, 0, m.Attributes.Len()+64)
-	for i, field := range fields.List() {
-		if *field.Value != "" {
-			encoded = appendText(encoded, pulledFields+protowire.Number(i), *field.Value)
-		}
-	}
-	return encoded
-}
-
-// sizeMessage returns the size of a message without the result of encodeFields.
-func sizeMessage(m *api.Message) int {
-	n := sizeVarint(pulledID, uint64(m.ID)) + sizeVarint(pulledHandle, uint64(m.Handle)) + sizeBytes(pulledBody, len(m.Body)) +
-		sizeVarint(pulledEnqueued, unix(m.Enqueued)) + sizeVarint(pulledNextVisible, unix(m.NextVisible)) +
-		sizeVarint(pulledFirstDequeue, unix(m.FirstDequeue)) + sizeVarint(pulledDequeueCount, uint64(m.DequeueCount))
-	if s := m.Source; s != nil {
-		n += sizeBytes(pulledSourceQueue, len(s.Queue.String())) + sizeVarint(pulledSourceTime, unix(s.Enqueued)) +
-			sizeVarint(pulledSourceCount, uint64(s.DequeueCount))
-		if s.Cause != "" {
-			n += sizeBytes(pulledSourceCause, len(s.Cause)) + sizeBytes(pulledSourceError, len(s.Why))
-		}
-	}
-	return n
-}
-
-// pulled encodes a message, without its length prefix. fields is the result of encodeFields.
-func (b *batch) pulled(m *api.Message, fields []byte) {
-	b.buf = appendVarint(b.buf, pulledID, uint64(m.ID))
-	b.buf = appendVarint(b.buf, pulledHandle, uint64(m.Handle))
-	b.buf = appendLength(b.buf, pulledBody, len(m.Body))
-	b.bytes(m.Body)
-	b.buf = appendVarint(b.buf, pulledEnqueued, unix(m.Enqueued))
-	b.buf = appendVarint(b.buf, pulledNextVisible, unix(m.NextVisible))
-	b.buf = appendVarint(b.buf, pulledFirstDequeue, unix(m.FirstDequeue))
-	b.buf = appendVarint(b.buf, pulledDequeueCount, uint64(m.DequeueCount))
-	if s := m.Source; s != nil {
-		b.buf = appendText(b.buf, pulledSourceQueue, s.Queue.String())
-		b.buf = appendVarint(b.buf, pulledSourceTime, unix(s.Enqueued))
-		b.buf = appendVarint(b.buf, pulledSourceCount, uint64(s.DequeueCount))
-		if s.Cause != "" {
-			b.buf = appendText(b.buf, pulledSourceCause, string(s.Cause))
-			b.buf = appendText(b.buf, pulledSourceError, s.Why)
-		}
-	}
-	b.buf = append(b.buf, fields...)
-}
-
-// unix converts a time to Unix seconds, the unit of all times in this protocol.
-func unix(t time.Time) uint64 { return uint64(max(0, t.Unix())) }
 
 // deleteFailure is one handle that was not deleted.
 type deleteFailure struct {

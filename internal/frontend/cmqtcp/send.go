@@ -20,6 +20,10 @@ func (c *conn) send(owned bool) {
 		v.bodies = r.body[:0]
 	}
 	delay, refused := c.checkSend(r, v)
+	var delays []time.Duration
+	if refused == nil {
+		delays, refused = c.readDelays(v)
+	}
 	if refused == nil {
 		refused = r.readAttributes(&v.lists, v.bodies)
 	}
@@ -44,7 +48,24 @@ func (c *conn) send(owned bool) {
 		c.prepare(r, v)
 		return
 	}
-	r.start(&api.Send{Bodies: v.bodies, Attributes: r.attributes, Delay: delay, Session: v.session.session()}, r.sent)
+	r.start(&api.Send{
+		Bodies: v.bodies, Attributes: r.attributes, Delay: delay, Delays: delays, Session: v.session.session(),
+	}, r.sent)
+}
+
+// readDelays returns the delay of each message, or nil if the request has one delay for all.
+func (c *conn) readDelays(v *sendView) ([]time.Duration, *api.Error) {
+	switch {
+	case len(v.delays) == 0:
+		return nil, nil
+	case v.transaction != 0, v.delay != 0:
+		return nil, api.ErrNotAllowed
+	}
+	seconds := make([]int64, len(v.delays))
+	for i, s := range v.delays {
+		seconds[i] = int64(s)
+	}
+	return frontend.ReadDelays(&c.server.config.Limits, seconds, len(v.bodies))
 }
 
 // readAttributes validates everything but the bodies of the request's messages, and sets r.attributes.

@@ -20,7 +20,7 @@ func ParseForm(params []auth.Param, text []byte, source string, max int) ([]auth
 		if len(pair) == 0 {
 			continue
 		}
-		if len(params) == max {
+		if len(params) >= max {
 			return params, api.ErrParameters
 		}
 		name, value := cutByte(pair, '=')

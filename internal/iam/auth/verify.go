@@ -307,7 +307,8 @@ func (v *Verifier) matches(r *Request, cached *cachedKey, c *commonParams) bool 
 }
 
 // maxPooledTail is the largest buffer that is returned to the pool, so that a rare large request does not hold memory permanently.
-const maxPooledTail = 256 << 10
+// It fits the wide sends of the Go SDK's defaults.
+const maxPooledTail = 512 << 10
 
 func (v *Verifier) putTail(buffer *[]byte) {
 	if cap(*buffer) <= maxPooledTail {

@@ -626,6 +626,8 @@ type BatchSendMsg struct {
 	MsgAttributes         []string               `protobuf:"bytes,10005,rep,name=msg_attributes,json=msgAttributes" json:"msg_attributes,omitempty"`
 	MsgSystemAttributes   []string               `protobuf:"bytes,10006,rep,name=msg_system_attributes,json=msgSystemAttributes" json:"msg_system_attributes,omitempty"`
 	MsgBodyWithAttributes [][]byte               `protobuf:"bytes,10100,rep,name=msg_body_with_attributes,json=msgBodyWithAttributes" json:"msg_body_with_attributes,omitempty"`
+	MsgBodyWithDelay      [][]byte               `protobuf:"bytes,10101,rep,name=msg_body_with_delay,json=msgBodyWithDelay" json:"msg_body_with_delay,omitempty"`
+	DelaySecondsList      []int64                `protobuf:"varint,10102,rep,name=delay_seconds_list,json=delaySecondsList" json:"delay_seconds_list,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -747,6 +749,20 @@ func (x *BatchSendMsg) GetMsgSystemAttributes() []string {
 func (x *BatchSendMsg) GetMsgBodyWithAttributes() [][]byte {
 	if x != nil {
 		return x.MsgBodyWithAttributes
+	}
+	return nil
+}
+
+func (x *BatchSendMsg) GetMsgBodyWithDelay() [][]byte {
+	if x != nil {
+		return x.MsgBodyWithDelay
+	}
+	return nil
+}
+
+func (x *BatchSendMsg) GetDelaySecondsList() []int64 {
+	if x != nil {
+		return x.DelaySecondsList
 	}
 	return nil
 }
@@ -1940,12 +1956,14 @@ func (x *ChangeVisibility) GetRetry() bool {
 }
 
 type DeadLetter struct {
-	state             protoimpl.MessageState `protogen:"open.v1"`
-	QueueName         *string                `protobuf:"bytes,1,req,name=queue_name,json=queueName" json:"queue_name,omitempty"`
-	ReceiptHandleList []uint64               `protobuf:"varint,2,rep,name=receipt_handle_list,json=receiptHandleList" json:"receipt_handle_list,omitempty"`
-	Error             *string                `protobuf:"bytes,3,opt,name=error" json:"error,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	state                  protoimpl.MessageState `protogen:"open.v1"`
+	QueueName              *string                `protobuf:"bytes,1,req,name=queue_name,json=queueName" json:"queue_name,omitempty"`
+	ReceiptHandleList      []uint64               `protobuf:"varint,2,rep,name=receipt_handle_list,json=receiptHandleList" json:"receipt_handle_list,omitempty"`
+	Error                  *string                `protobuf:"bytes,3,opt,name=error" json:"error,omitempty"`
+	ReceiptHandleWithError []uint64               `protobuf:"varint,4,rep,name=receipt_handle_with_error,json=receiptHandleWithError" json:"receipt_handle_with_error,omitempty"`
+	Errors                 []string               `protobuf:"bytes,5,rep,name=errors" json:"errors,omitempty"`
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *DeadLetter) Reset() {
@@ -1997,6 +2015,20 @@ func (x *DeadLetter) GetError() string {
 		return *x.Error
 	}
 	return ""
+}
+
+func (x *DeadLetter) GetReceiptHandleWithError() []uint64 {
+	if x != nil {
+		return x.ReceiptHandleWithError
+	}
+	return nil
+}
+
+func (x *DeadLetter) GetErrors() []string {
+	if x != nil {
+		return x.Errors
+	}
+	return nil
 }
 
 type StopWaiting struct {
@@ -2235,7 +2267,7 @@ const file_cmq_proto_rawDesc = "" +
 	"\bpriority\x18\x94N \x03(\tR\bpriority\x12&\n" +
 	"\x0emsg_attributes\x18\x95N \x03(\tR\rmsgAttributes\x123\n" +
 	"\x15msg_system_attributes\x18\x96N \x03(\tR\x13msgSystemAttributes\x128\n" +
-	"\x18msg_body_with_attributes\x18\xf4N \x01(\fR\x15msgBodyWithAttributes\"\x80\x04\n" +
+	"\x18msg_body_with_attributes\x18\xf4N \x01(\fR\x15msgBodyWithAttributes\"\xdf\x04\n" +
 	"\fBatchSendMsg\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12\x18\n" +
@@ -2251,7 +2283,9 @@ const file_cmq_proto_rawDesc = "" +
 	"\bpriority\x18\x94N \x03(\tR\bpriority\x12&\n" +
 	"\x0emsg_attributes\x18\x95N \x03(\tR\rmsgAttributes\x123\n" +
 	"\x15msg_system_attributes\x18\x96N \x03(\tR\x13msgSystemAttributes\x128\n" +
-	"\x18msg_body_with_attributes\x18\xf4N \x03(\fR\x15msgBodyWithAttributes\"}\n" +
+	"\x18msg_body_with_attributes\x18\xf4N \x03(\fR\x15msgBodyWithAttributes\x12.\n" +
+	"\x13msg_body_with_delay\x18\xf5N \x03(\fR\x10msgBodyWithDelay\x12-\n" +
+	"\x12delay_seconds_list\x18\xf6N \x03(\x03R\x10delaySecondsList\"}\n" +
 	"\aPullMsg\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12*\n" +
@@ -2366,13 +2400,15 @@ const file_cmq_proto_rawDesc = "" +
 	"\x13receipt_handle_list\x18\x02 \x03(\x04R\x11receiptHandleList\x12'\n" +
 	"\x0fvisible_timeout\x18\x03 \x02(\rR\x0evisibleTimeout\x12\x1c\n" +
 	"\tuncounted\x18\x04 \x01(\bR\tuncounted\x12\x14\n" +
-	"\x05retry\x18\x05 \x01(\bR\x05retry\"q\n" +
+	"\x05retry\x18\x05 \x01(\bR\x05retry\"\xc4\x01\n" +
 	"\n" +
 	"DeadLetter\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12.\n" +
 	"\x13receipt_handle_list\x18\x02 \x03(\x04R\x11receiptHandleList\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"#\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x129\n" +
+	"\x19receipt_handle_with_error\x18\x04 \x03(\x04R\x16receiptHandleWithError\x12\x16\n" +
+	"\x06errors\x18\x05 \x03(\tR\x06errors\"#\n" +
 	"\vStopWaiting\x12\x14\n" +
 	"\x05seqno\x18\x01 \x02(\x03R\x05seqno\"K\n" +
 	"\vOpenSession\x12\x1d\n" +
