@@ -101,10 +101,9 @@ func countHandled(some []*delivery) (n int) {
 // settleBatch deletes the messages that were handled, dead-letters those that were given up, and makes the others visible again.
 // It returns the deliveries that must wait for their reports.
 func (c *Consumer) settleBatch(some []*delivery) (later []*delivery) {
-	var unseen, failed []*delivery
+	var unseen, dead, failed []*delivery
 	handled := make([]*delivery, 0, len(some))
 	retries := make(map[time.Duration][]*delivery) // by retry delay
-	dead := make(map[string][]*delivery)           // by error text
 	for _, d := range some {
 		switch {
 		case d.err == nil:
@@ -116,7 +115,7 @@ func (c *Consumer) settleBatch(some []*delivery) (later []*delivery) {
 		case d.reported, errors.Is(d.err, ErrStopping):
 			retries[0] = append(retries[0], d)
 		case errors.As(d.err, new(giveUpError)):
-			dead[d.err.Error()] = append(dead[d.err.Error()], d)
+			dead = append(dead, d)
 		default:
 			failed = append(failed, d)
 		}
@@ -132,8 +131,8 @@ func (c *Consumer) settleBatch(some []*delivery) (later []*delivery) {
 	if len(unseen) > 0 {
 		c.try("give back", unseen, c.q.BatchRelease)
 	}
-	for why, some := range dead {
-		failed = append(failed, c.deadLetter(some, why)...)
+	if len(dead) > 0 {
+		failed = append(failed, c.giveUp(dead)...)
 	}
 	for _, d := range failed {
 		isReported := c.reports.add(d)
@@ -158,9 +157,9 @@ func (c *Consumer) settleBatch(some []*delivery) (later []*delivery) {
 
 // deadLetter moves messages to the dead-letter queue. If the queue has none, or the service does not support the action, it
 // returns them, to be retried like other failed messages.
-func (c *Consumer) deadLetter(some []*delivery, why string) (failed []*delivery) {
+func (c *Consumer) deadLetter(some []*delivery, request func(context.Context, []string) error) (failed []*delivery) {
 	c.try("dead-letter", some, func(ctx context.Context, handles []string) error {
-		err := c.q.BatchDeadLetter(ctx, handles, why)
+		err := request(ctx, handles)
 		if !errors.Is(err, ErrNoDeadLetters) && !Unsupported(err) {
 			return err
 		}

@@ -23,8 +23,8 @@ const (
 
 	// MaxBatch is the maximum number of messages or handles in one batch request.
 	MaxBatch = 16
-	// MaxWide is the maximum number of messages or handles in one request, when the service is cmq and the protocol is
-	// TCP. For sends and publishes, see ProducerOptions.Batch.
+	// MaxWide is the maximum number of messages or handles in one request, when the service is cmq. Over HTTP that
+	// needs release 0.10.0. For sends and publishes, see ProducerOptions.Batch.
 	MaxWide = 256
 
 	// DefaultTimeout limits one attempt of a request. A receive gets its wait time in addition.
@@ -55,6 +55,7 @@ type Client struct {
 	observer   Observer
 	endpoints  endpoints // the HTTP addresses, and which of them is in use
 	transport  httpTransport
+	httpWidth  httpWidth
 	timeout    time.Duration
 	retries    int
 	clock      func() time.Time
@@ -124,7 +125,7 @@ func WithTLS(config *tls.Config) Option {
 // WithHTTPClient makes the Client use hc for HTTP requests. Its Timeout should be 0, because long polls take up to 30 s.
 func WithHTTPClient(hc *http.Client) Option {
 	return func(c *Client) error {
-		t := httpTransport{c: hc}
+		t := httpTransport{c: hc, width: &c.httpWidth}
 		if own, ok := hc.Transport.(*http.Transport); ok {
 			t.diagnosis.Config = own.TLSClientConfig
 		}
@@ -291,14 +292,7 @@ func (c *Client) message(ctx context.Context, action string, params []Param, wai
 // messageIf is like message, with the given retry rule.
 func (c *Client) messageIf(ctx context.Context, action string, params []Param, wait time.Duration, safe retrySafety) (*reply, error) {
 	r := &reply{}
-	err := c.exchange(ctx, action, params, wait, safe, func(data []byte) (int, string, string, error) {
-		*r = reply{code: -1}
-		err := r.decode(action, data)
-		if err == nil && r.code == -1 {
-			err = errors.New(`answer has no "code"`)
-		}
-		return r.code, r.message, r.requestID, err
-	})
+	err := c.exchange(ctx, action, params, wait, safe, r.decoder(action, nil))
 	return r, err
 }
 
@@ -411,6 +405,7 @@ func (c *Client) roundTrip(ctx context.Context, to *endpoint, action string, par
 	answer, err := c.endpoints.roundTrip(ctx, to, buf[0], buf[1][:0])
 	buf[1] = answer
 	if err != nil {
+		buf[0] = nil                                                         // net/http may still be writing it
 		if refused := new(Error); errors.As(err, &refused) && wasSent(err) { // every server of the service would give the same answer
 			refused.Action = action
 			return refused
@@ -432,7 +427,7 @@ func (c *Client) roundTrip(ctx context.Context, to *endpoint, action string, par
 // recycle returns buffers to the pool. It drops large ones, so that one large response does not hold its memory forever.
 func (c *Client) recycle(buf *[2][]byte) {
 	for i := range buf {
-		if cap(buf[i]) > 256<<10 {
+		if cap(buf[i]) > 2*wideBytes {
 			buf[i] = nil
 		}
 	}

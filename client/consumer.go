@@ -41,7 +41,7 @@ type ConsumerOptions struct {
 	Settlers int
 
 	// Batch is the maximum number of messages per request. It is also limited by Concurrency plus Prefetch. Every service
-	// accepts MaxBatch, and cmq accepts MaxWide over TCP. By default requests start with MaxBatch messages, and grow up to
+	// accepts MaxBatch, and cmq accepts MaxWide. By default requests start with MaxBatch messages, and grow up to
 	// the service's limit during a backlog.
 	Batch int
 
@@ -168,11 +168,7 @@ type Consumer struct {
 
 // NewConsumer returns a Consumer for the queue. It does nothing until Run is called.
 func (q *Queue) NewConsumer(h Handler, o ConsumerOptions) *Consumer {
-	o = o.withDefaults()
-	if q.c.tcp == nil {
-		o.Batch = min(o.Batch, MaxBatch)
-	}
-	return &Consumer{q: q, handler: h, o: o}
+	return &Consumer{q: q, handler: h, o: o.withDefaults()}
 }
 
 // Consume calls NewConsumer and then Run.
@@ -231,7 +227,7 @@ func (c *Consumer) capacity() int { return c.o.Concurrency + c.o.Prefetch }
 func (c *Consumer) batch() int {
 	switch {
 	case c.o.Batch > 0:
-		return c.o.Batch
+		return min(c.o.Batch, c.q.c.carrier.maxPerRequest())
 	case c.narrow.Load():
 		return MaxBatch
 	}

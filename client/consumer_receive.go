@@ -156,7 +156,7 @@ func (c *Consumer) awaitSlots() claim {
 	}
 	fresh, limit := cmp.Or(c.o.Batch, MaxBatch), c.batch()
 	if c.o.Polls == 0 { // other receives replace the processed messages
-		limit = fresh
+		limit = min(limit, fresh)
 	}
 	taken := c.slots.take(fresh, limit)
 	c.advanceLocked()

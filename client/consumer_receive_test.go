@@ -292,7 +292,8 @@ func TestConsumerNeedsFewHTTPConnections(t *testing.T) {
 		o            client.ConsumerOptions
 		fewest, most int
 	}{
-		"by default":         {client.ConsumerOptions{Concurrency: 300}, 7, 13},
+		"by default":         {client.ConsumerOptions{Concurrency: 300}, 2, 13},
+		"small batches":      {client.ConsumerOptions{Concurrency: 300, Batch: client.MaxBatch}, 7, 13},
 		"Polls and Settlers": {client.ConsumerOptions{Concurrency: 300, Polls: 15, Settlers: 15}, 16, 30},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -146,6 +146,7 @@ func TestStopSettlesResultsBeforePrefetchedMessages(t *testing.T) {
 		q.put(t, 400)
 		h := &slowHandlers{takes: 4 * time.Second}
 		o := client.ConsumerOptions{Concurrency: 1, Prefetch: 399, Polls: 25, Settlers: 1, StopTimeout: time.Second}
+		o.Batch = client.MaxBatch
 		q.consumeFor(t, 3*time.Second, h.handle, o)
 		a, err := q.near.Attributes(t.Context())
 		require.NoError(t, err)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/opencmq/cmq/client/internal/wire"
@@ -21,6 +22,9 @@ type Content struct {
 	Attributes []MessageAttribute
 	System     SystemAttributes
 	MessageKeys
+
+	// Delay is only for queues. Different delays in one request need cmq 0.10.0; other services store nothing.
+	Delay time.Duration
 }
 
 // MessageAttributes is a JSON list of typed attributes, or empty.
@@ -192,11 +196,20 @@ func (q *Queue) SendNumberedMessages(ctx context.Context, s Session, number uint
 
 // PublishMessages is BatchPublish for messages that have their own attributes and keys. The empty fields of a message take their values from o.
 func (t *Topic) PublishMessages(ctx context.Context, messages []Content, o PublishOptions) (SendResult, error) {
+	if slices.ContainsFunc(messages, func(m Content) bool { return m.Delay > 0 }) {
+		return SendResult{}, errDelayedPublish()
+	}
 	request := o.request(messages...)
 	if len(messages) == 1 {
 		return request.resultOfOne(t.publish(ctx, messages[0].Body, &o, request))
 	}
 	return request.resultOf(t.batchPublish(ctx, bodiesOf(messages), &o, request))
+}
+
+// errDelayedPublish returns the refusal of a delay for a topic, with the codes of ErrUnsupportedCombination.
+func errDelayedPublish() error {
+	return &Error{Code: 4000, Module: 11480, Reason: "unsupported", Action: "PublishMessage",
+		Message: "a published message cannot have a Delay; give the subscribed queue a delay, or send to the queue"}
 }
 
 func bodiesOf(messages []Content) []string {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"strings"
@@ -66,11 +67,19 @@ type SendOptions struct {
 
 // defaults returns the fields that apply to all messages.
 func (o *SendOptions) defaults() *Content {
-	return &Content{"", o.Headers, o.Attributes, o.System, MessageKeys{o.GroupID, o.DedupID, o.Priority}}
+	return &Content{"", o.Headers, o.Attributes, o.System, MessageKeys{o.GroupID, o.DedupID, o.Priority}, 0}
 }
 
 func (o *SendOptions) request(messages ...Content) *sendOptions {
-	return &sendOptions{delay: o.Delay, fields: requestFields(o.defaults(), o.Keys, messages)}
+	request := &sendOptions{delay: o.Delay, fields: requestFields(o.defaults(), o.Keys, messages)}
+	if len(messages) > 0 {
+		delays := make([]time.Duration, len(messages))
+		for i := range messages {
+			delays[i] = cmp.Or(messages[i].Delay, o.Delay)
+		}
+		request.setDelays(delays)
+	}
+	return request
 }
 
 // SendWith is Send with options.

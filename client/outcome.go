@@ -40,8 +40,12 @@ func (o Outcome) String() string {
 //	*DeliveryError (of several attempts)             its Outcome
 //	*BatchError (some handles were rejected)         Unknown; Failed lists the handles that were not processed
 //	*ConfirmError                                    Unknown if some were confirmed or are unknown, else NotStored
+//	a failed message in Producer.Flush or Close      Unknown; other messages may be stored
 //	anything else                                    Unknown
 func OutcomeOf(err error) Outcome {
+	if _, ok := errors.AsType[*flushError](err); ok {
+		return Unknown
+	}
 	if err == nil || errors.Is(err, ErrKeysIgnored) {
 		return Stored
 	}

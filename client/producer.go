@@ -13,13 +13,16 @@ import (
 
 // ProducerOptions configures a Producer. Zero values select the defaults.
 type ProducerOptions struct {
-	// Batch is the maximum number of messages per request; default MaxBatch. Over TCP it may be up to MaxWide, which
-	// saves processor time; raise BatchBytes with it. A higher value counts as the protocol's maximum. If the service
-	// accepts only MaxBatch, as other services do, the Producer falls back to that. With a Batch
-	// above MaxBatch, RetryFor starts again for a throttled request whenever another request succeeds.
-	Batch int
+	// Batch and BatchBytes limit the messages of one request, and the bytes of their bodies and attributes. By default
+	// a batch is full at MaxBatch messages or 64 KiB, which every service accepts. Full batches that wait for cmq share
+	// requests of up to MaxWide messages and 256 KiB, as long as the responses take less than a second.
+	//
+	// A Batch above MaxWide counts as MaxWide. If the service or a proxy refuses a request with more than MaxBatch
+	// messages, the Producer sends smaller ones for a minute. With a Batch above MaxBatch, RetryFor starts again for a
+	// throttled request whenever another request succeeds.
+	Batch      int
+	BatchBytes int
 
-	BatchBytes  int           // maximum bytes of bodies and attributes per request; default 64 KiB, which every service accepts
 	Linger      time.Duration // how long an incomplete batch waits for more messages; default 0: sent as soon as InFlight allows
 	InFlight    int           // maximum concurrent requests; default 8. With 1, messages are stored in the order of the calls
 	MaxMessages int           // maximum number of accepted messages without an outcome; default 10,000
@@ -78,7 +81,8 @@ type Producer struct {
 	session  *session        // nil: none
 	ctx      context.Context // cancelled when Close stops waiting
 	cancel   context.CancelFunc
-	narrow   atomic.Bool   // the service has refused a wide request, and accepted all its messages in parts
+	widest   requestSize   // the limit for batches that share a request
+	narrow   narrowPeriod  // begins when the service has refused a wide request, and accepted all its messages in parts
 	accepted atomic.Uint64 // number of requests that have succeeded
 
 	mu            sync.Mutex
@@ -92,11 +96,14 @@ type Producer struct {
 	bytes         int
 	capacityFreed chan struct{} // closed when a batch finishes; nil if no caller is blocked
 	flushes       []*flush
+	quickBytes    int // the limit for the bytes of batches that share a request; see noteDurationLocked
+	unread        *unreadFailures
 	closed        bool
 }
 
-// batch holds the messages of one request.
+// batch holds messages that are sent together. Several batches may share a request.
 type batch struct {
+	producer *Producer
 	number   uint64
 	queue    *batchQueue
 	kind     batchKind
@@ -107,7 +114,6 @@ type batch struct {
 
 // batchKind is what all messages of a batch have in common.
 type batchKind struct {
-	delay      time.Duration
 	hasDedupID bool // the batch can be retried after an unknown outcome
 }
 
@@ -115,11 +121,16 @@ type batchKind struct {
 type outgoing struct {
 	body   string
 	fields wire.SentFields
+	delay  time.Duration
 	group  *producerGroup // nil: it has no group id
 
 	id        string
 	duplicate bool
 	err       error
+
+	// Guarded by Producer.mu:
+	isRead bool         // Wait has been called
+	note   *failureNote // not nil while the message counts as an unread failure
 }
 
 func (m *outgoing) size() int {
@@ -175,7 +186,7 @@ func (q *Queue) NewProducer(o ProducerOptions) *Producer {
 }
 
 // NewProducer returns a Producer for the topic. All its messages have the tags or routing key of p, and the attributes, GroupID and
-// Priority of p unless a send specifies others. Messages cannot be delayed, and Once and p.Keys are ignored.
+// Priority of p unless a send specifies others. A send with a Delay is refused, and Once and p.Keys are ignored.
 func (t *Topic) NewProducer(o ProducerOptions, p PublishOptions) *Producer {
 	producer := newProducer(t.c, t.name, o, publisher{t, p})
 	p.DedupID = ""
@@ -186,6 +197,8 @@ func (t *Topic) NewProducer(o ProducerOptions, p PublishOptions) *Producer {
 func newProducer(c *Client, name string, o ProducerOptions, to sender) *Producer {
 	o.RepeatUnknown = o.RepeatUnknown || (c.repeatUnknown && !o.Once)
 	p := &Producer{c: c, name: name, o: o.withDefaults(), to: to, queues: []*batchQueue{{}}, groups: make(map[string]*producerGroup)}
+	p.widest = widestRequest(o)
+	p.unread = new(unreadFailures)
 	p.ctx, p.cancel = context.WithCancel(withCallerWaiting(context.Background())) // RetryFor bounds the waits
 	return p
 }
@@ -202,10 +215,11 @@ func (f Future) Done() <-chan struct{} { return f.b.done }
 // Wait returns the message's id, or an error: one of those of Queue.Send, or a *DeliveryError. OutcomeOf says whether the message is
 // stored. If ctx ends first, the message may still be stored, and Wait may be called again.
 func (f Future) Wait(ctx context.Context) (string, error) {
-	select {
-	case <-f.b.done:
+	if !isClosed(f.b.done) || f.b.messages[f.i].err != nil {
+		f.markRead()
+	}
+	if isClosed(f.b.done) { // a result takes precedence over the end of ctx
 		return f.result()
-	default:
 	}
 	select {
 	case <-f.b.done:
@@ -216,10 +230,12 @@ func (f Future) Wait(ctx context.Context) (string, error) {
 }
 
 // Duplicate reports whether the result is available, and the message was not stored because it was a duplicate; see SendResult.
-func (f Future) Duplicate() bool {
+func (f Future) Duplicate() bool { return isClosed(f.b.done) && f.b.messages[f.i].duplicate }
+
+func isClosed(c <-chan struct{}) bool {
 	select {
-	case <-f.b.done:
-		return f.b.messages[f.i].duplicate
+	case <-c:
+		return true
 	default:
 		return false
 	}
@@ -244,32 +260,34 @@ func (p *Producer) SendWith(ctx context.Context, body string, o SendOptions) (st
 	return f.Wait(ctx)
 }
 
-// SendAsync queues a message for sending. It blocks only while the Producer is full, and at most until ctx ends. An error, which is
-// ErrClosed or wraps ErrGroupStopped or the error of ctx, means that the message was not accepted and is not stored.
+// SendAsync queues a message for sending. It blocks only while the Producer is full, and at most until ctx ends. An
+// error, such as ErrClosed, ErrGroupStopped or that of ctx, means that the message was not accepted and is not stored.
 func (p *Producer) SendAsync(ctx context.Context, body string) (Future, error) {
 	return p.SendWithAsync(ctx, body, SendOptions{})
 }
 
-// SendDelayedAsync is like SendAsync, for a message that cannot be received until delay (whole seconds) has passed. Only messages
-// with the same delay share a batch.
+// SendDelayedAsync is like SendAsync, for a message that cannot be received until delay (whole seconds) has passed.
 func (p *Producer) SendDelayedAsync(ctx context.Context, body string, delay time.Duration) (Future, error) {
 	return p.SendWithAsync(ctx, body, SendOptions{Delay: delay})
 }
 
-// SendWithAsync is SendAsync with options. Each message of a batch keeps its own attributes and keys. Messages with a DedupID do not
-// share a batch with other messages.
+// SendWithAsync is SendAsync with options. Each message of a batch keeps its own delay, attributes and keys. Messages
+// with a DedupID do not share a batch with other messages.
 func (p *Producer) SendWithAsync(ctx context.Context, body string, o SendOptions) (Future, error) {
+	if _, isTopic := p.to.(publisher); isTopic && o.Delay > 0 {
+		return Future{}, errDelayedPublish()
+	}
 	ctx, op := p.c.observe(ctx, OpCreate, p.name, 1)
-	m := outgoing{body: body, fields: withDefaults(o.defaults().fields(), p.defaults)}
+	m := outgoing{body: body, delay: o.Delay, fields: withDefaults(o.defaults().fields(), p.defaults)}
 	if len(o.Keys) > 0 {
 		m.fields = withDefaults((&Content{MessageKeys: o.Keys[0]}).fields(), m.fields)
 	}
-	f, err := p.accept(ctx, &m, o.Delay)
+	f, err := p.accept(ctx, &m)
 	op.end(ctx, err)
 	return f, err
 }
 
-func (p *Producer) accept(ctx context.Context, m *outgoing, delay time.Duration) (Future, error) {
+func (p *Producer) accept(ctx context.Context, m *outgoing) (Future, error) {
 	size := m.size()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -285,7 +303,7 @@ func (p *Producer) accept(ctx context.Context, m *outgoing, delay time.Duration)
 	if err != nil {
 		return Future{}, err
 	}
-	b := p.batchLocked(q, size, batchKind{delay, m.fields[wire.DedupID] != ""})
+	b := p.batchLocked(q, size, batchKind{m.fields[wire.DedupID] != ""})
 	b.messages = append(b.messages, *m)
 	b.bytes += size
 	p.messages++
@@ -321,7 +339,7 @@ func (p *Producer) batchLocked(q *batchQueue, size int, kind batchKind) *batch {
 	if q.open == nil {
 		p.number++
 		p.batches++
-		q.open = &batch{number: p.number, queue: q, kind: kind, done: make(chan struct{})}
+		q.open = &batch{producer: p, number: p.number, queue: q, kind: kind, done: make(chan struct{})}
 		q.open.messages = make([]outgoing, 0, q.lastLen)
 		if p.o.Linger > 0 {
 			b := q.open
@@ -352,17 +370,19 @@ func (p *Producer) workLocked(q *batchQueue) {
 // work sends batches until none is left.
 func (p *Producer) work() {
 	for {
-		b := p.next()
-		if b == nil {
+		batches := p.next()
+		if batches == nil {
 			return
 		}
-		p.deliver(b)
-		p.finished(b)
+		begun := time.Now()
+		p.deliver(batches)
+		p.finished(batches, time.Since(begun))
 	}
 }
 
-// next takes the oldest batch that can be sent. If there is none, it returns nil, and the worker must end.
-func (p *Producer) next() *batch {
+// next takes the oldest batch that can be sent, and the following ones that can share its request. If there is none, it
+// returns nil, and the worker must end.
+func (p *Producer) next() []*batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var oldest *batch
@@ -375,36 +395,41 @@ func (p *Producer) next() *batch {
 		p.workers--
 		return nil
 	}
-	oldest.queue.take()
-	return oldest
+	return p.takeLocked(oldest.queue)
 }
 
-// deliver sends a batch until the outcomes of its messages are final.
-func (p *Producer) deliver(b *batch) {
-	some := make([]*outgoing, 0, len(b.messages))
-	for i := range b.messages {
-		if m := &b.messages[i]; !p.failIfStopped(m) {
-			some = append(some, m)
+// deliver sends batches until the outcomes of their messages are final.
+func (p *Producer) deliver(batches []*batch) {
+	some := make([]*outgoing, 0, len(batches)*len(batches[0].messages))
+	for _, b := range batches {
+		for i := range b.messages {
+			if m := &b.messages[i]; !p.failIfStopped(m) {
+				some = append(some, m)
+			}
 		}
 	}
-	if len(some) > MaxBatch && len(some) <= p.batchLimit() {
-		p.deliverWide(some, b.kind.delay)
-		return
+	for len(some) > 0 {
+		n := p.partLength(some)
+		if n < len(some) && p.mayBeWide() {
+			p.deliverWide(some)
+			return
+		}
+		p.deliverPart(some[:n], NotStored) // its response may announce wide requests
+		some = p.withoutStopped(some[n:], NotStored)
 	}
-	p.deliverParts(some, b.kind.delay, NotStored)
 }
 
-// deliverPart sends 1 to MaxBatch messages in one request, and reports whether that has succeeded. If the service
+// deliverPart sends the messages of a part in one request, and reports whether that has succeeded. If the service
 // rejects the request with a permanent error, deliverPart sends the messages one by one. For earlier, see attempts.
-func (p *Producer) deliverPart(some []*outgoing, delay time.Duration, earlier Outcome) (accepted bool) {
-	ids, err := p.try(some, delay, earlier)
+func (p *Producer) deliverPart(some []*outgoing, earlier Outcome) (accepted bool) {
+	ids, err := p.try(some, earlier)
 	if err == nil || len(some) == 1 || OutcomeOf(err) != NotStored || Temporary(err) || p.ctx.Err() != nil {
 		p.record(some, ids, err)
 		return err == nil
 	}
 	for i, m := range some {
 		if !p.failIfStopped(m) {
-			ids, err := p.try(some[i:i+1], delay, NotStored)
+			ids, err := p.try(some[i:i+1], NotStored)
 			p.record(some[i:i+1], ids, err)
 		}
 	}
@@ -424,18 +449,22 @@ func (p *Producer) record(some []*outgoing, ids []string, err error) {
 }
 
 // try sends messages in one request, and retries as far as the options allow.
-func (p *Producer) try(some []*outgoing, delay time.Duration, earlier Outcome) ([]string, error) {
-	bodies, o := requestFor(some, delay)
+func (p *Producer) try(some []*outgoing, earlier Outcome) ([]string, error) {
+	bodies, o := requestFor(some)
 	ids, err := p.attempts(bodies, o, earlier)
 	return ids, p.endRequest(some, o, err)
 }
 
-func requestFor(some []*outgoing, delay time.Duration) ([]string, *sendOptions) {
+func requestFor(some []*outgoing) ([]string, *sendOptions) {
 	bodies, each := make([]string, len(some)), make([]wire.SentFields, len(some))
+	delays := make([]time.Duration, len(some))
 	for i, m := range some {
 		bodies[i], each[i] = m.body, m.fields
+		delays[i] = m.delay
 	}
-	return bodies, &sendOptions{delay: delay, fields: listFields(each), ofProducer: true}
+	o := &sendOptions{fields: listFields(each), ofProducer: true}
+	o.setDelays(delays)
+	return bodies, o
 }
 
 // endRequest records that a request will not be retried again, and returns its error with advice.
@@ -469,7 +498,7 @@ func (p *Producer) attempts(bodies []string, o *sendOptions, earlier Outcome) ([
 			outcome = last
 		}
 		may := (renews || Temporary(err)) && p.mayRepeat(o, outcome)
-		if len(bodies) > MaxBatch && (lacksRoom(err) || onlyThrottled(err, outcome)) {
+		if o.wide && (lacksRoom(err) || onlyThrottled(err, outcome)) {
 			may = false // deliverWide tries the parts instead
 		}
 		if p.o.Batch > MaxBatch && onlyThrottled(err, outcome) && p.accepted.Load() != accepted {
@@ -502,18 +531,29 @@ func (p *Producer) send(bodies []string, o *sendOptions) (ids []string, err erro
 			return nil, err
 		}
 	}
-	if len(bodies) > 1 {
+	if len(bodies) > 1 || o.wideCount > 0 {
 		return p.to.sendAll(p.ctx, bodies, o)
 	}
 	id, err := p.to.sendOne(p.ctx, bodies[0], o)
 	return []string{id}, err
 }
 
-// finished publishes the result of a batch, frees its capacity, and completes the flushes that waited for it.
-func (p *Producer) finished(b *batch) {
-	close(b.done)
+// finished publishes the results of the batches of one request, which has taken this long.
+func (p *Producer) finished(batches []*batch, took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	bytes := 0
+	for _, b := range batches {
+		bytes += b.bytes
+		p.finishLocked(b)
+	}
+	p.noteDurationLocked(bytes, took)
+}
+
+// finishLocked publishes the result of a batch, frees its capacity, and completes the flushes that waited for it.
+func (p *Producer) finishLocked(b *batch) {
+	p.noteFailuresLocked(b)
+	close(b.done)
 	p.batches--
 	p.messages -= len(b.messages)
 	p.releaseGroupsLocked(b)
@@ -537,8 +577,11 @@ func (p *Producer) finished(b *batch) {
 	p.flushes = waiting
 }
 
-// Flush sends the accepted messages without waiting for Linger, and waits until all of them have a result. The results are in the
-// Futures; Flush returns only the error of ctx.
+// Flush sends the accepted messages without waiting for Linger, and waits until all of them have a result, or ctx ends.
+//
+// It returns an error if a message has failed, unless Wait was called for that message or an earlier Flush has reported
+// it. The error has the number of these messages and wraps the error of one. Other messages may be stored; the Futures
+// still have each result.
 func (p *Producer) Flush(ctx context.Context) error {
 	p.mu.Lock()
 	for _, q := range p.queues {
@@ -551,17 +594,18 @@ func (p *Producer) Flush(ctx context.Context) error {
 	} else {
 		close(f.done)
 	}
+	unread := p.unread
 	p.mu.Unlock()
 	select {
 	case <-f.done:
-		return nil
+		return p.reportFailures(unread)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// Close stops accepting messages and waits, like Flush, for the accepted ones. If ctx ends first, the remaining messages are
-// abandoned: requests in flight end with an unknown outcome, and unsent messages with ErrClosed.
+// Close stops accepting messages, waits for the accepted ones, and reports failures like Flush. If ctx ends first, the
+// remaining messages are abandoned: requests in flight end with an unknown outcome, and unsent messages with ErrClosed.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mu.Lock()
 	p.closed = true

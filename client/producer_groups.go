@@ -60,9 +60,15 @@ func (q *batchQueue) closeBatch() {
 
 // sendable returns the batch that a worker may send now, or nil.
 func (q *batchQueue) sendable(linger time.Duration) *batch {
-	switch {
-	case q.busy:
+	if q.busy {
 		return nil
+	}
+	return q.first(linger)
+}
+
+// first returns the oldest batch that need not wait for more messages, or nil.
+func (q *batchQueue) first(linger time.Duration) *batch {
+	switch {
 	case len(q.ready) > 0:
 		return q.ready[0]
 	case linger == 0:
@@ -71,14 +77,16 @@ func (q *batchQueue) sendable(linger time.Duration) *batch {
 	return nil
 }
 
-// take removes the batch that sendable has returned.
-func (q *batchQueue) take() {
+// take removes and returns the batch that first has returned.
+func (q *batchQueue) take() *batch {
 	if len(q.ready) == 0 {
 		q.closeBatch()
 	}
+	b := q.ready[0]
 	q.ready[0] = nil
 	q.ready = q.ready[1:]
 	q.busy = q.ordered
+	return b
 }
 
 // assignQueueLocked returns the queue for a new message, and adds the message to its group. It fails if the group is stopped.

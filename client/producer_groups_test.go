@@ -72,7 +72,7 @@ func TestProducerStopsAGroupAfterAFailure(t *testing.T) {
 	producing(t, client.ProducerOptions{InFlight: 1, Batch: 4, Linger: time.Hour}, server, func(t *testing.T, p *client.Producer) {
 		futures := acceptInGroups(t, p, "a1", "a-large", "a3", "b1", "a4", "b2")
 		server.release()
-		require.NoError(t, p.Flush(t.Context()))
+		require.ErrorIs(t, p.Flush(t.Context()), client.ErrMsgSize)
 		for i, want := range []error{nil, client.ErrMsgSize, client.ErrGroupStopped, nil, client.ErrGroupStopped, nil} {
 			_, err := futures[i].Wait(t.Context())
 			require.ErrorIs(t, err, want, "message %d", i)

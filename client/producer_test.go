@@ -145,9 +145,15 @@ func TestProducerLingers(t *testing.T) {
 	})
 }
 
-// Only messages with the same delay share a request, and the total size of their bodies is limited.
+// A service that finds no bodies in a request with different delays gets one request for each delay. The total size of
+// the bodies is limited.
 func TestProducerBatchLimits(t *testing.T) {
-	server := &sends{}
+	server := &sends{answer: func(bodies []string) *tcptest.Answer {
+		if len(bodies) == 0 {
+			return tooWide
+		}
+		return nil
+	}}
 	producing(t, client.ProducerOptions{Linger: time.Hour, BatchBytes: 10}, server, func(t *testing.T, p *client.Producer) {
 		for _, m := range []struct {
 			body  string
@@ -157,7 +163,8 @@ func TestProducerBatchLimits(t *testing.T) {
 			require.NoError(t, err)
 		}
 		require.NoError(t, p.Flush(t.Context()))
-		require.ElementsMatch(t, [][]string{{"1", "2"}, {"3", "4"}, {"5", "123456789"}, {"6"}, {"more than ten bytes"}, {"7"}}, server.batches)
+		want := [][]string{nil, {"1", "2"}, {"3", "4"}, {"5"}, {"123456789", "6"}, {"more than ten bytes"}, {"7"}}
+		require.ElementsMatch(t, want, server.batches)
 	})
 }
 

@@ -2,25 +2,88 @@ package client
 
 import (
 	"errors"
-	"slices"
 	"time"
 )
 
-// A wide request has more than MaxBatch messages. Its parts are requests of up to MaxBatch consecutive messages. One
-// worker sends the parts one after another, so the messages keep their order.
+// The parts of a wide request are requests that every service accepts: consecutive messages with the same delay, up to
+// MaxBatch and BatchBytes. One worker sends the parts one after another, so the messages keep their order.
 
-// batchLimit returns the maximum number of messages in one request.
+const (
+	// wideBytes is the default limit for the messages of a wide request. It is a quarter of nginx's default limit.
+	wideBytes = 256 << 10
+
+	// quickResponse is the time within which a request must finish for later ones to grow. All requests in flight share
+	// the link, so on a slow one they would otherwise time out together.
+	quickResponse = time.Second
+)
+
+type requestSize struct{ messages, bytes int }
+
+// widestRequest returns the limit for batches that share a request. o is without its defaults.
+func widestRequest(o ProducerOptions) requestSize {
+	setDefault(&o.Batch, MaxWide)
+	setDefault(&o.BatchBytes, wideBytes)
+	return requestSize{min(o.Batch, MaxWide), o.BatchBytes}
+}
+
+// mayBeWide reports whether the service may accept a wide request.
+func (p *Producer) mayBeWide() bool {
+	return p.c.carrier.maxPerRequest() > MaxBatch && p.narrow.isOver()
+}
+
+// batchLimit returns the number of messages at which a batch is full.
 func (p *Producer) batchLimit() int {
-	if p.narrow.Load() {
-		return min(p.o.Batch, MaxBatch)
+	if p.o.Batch > MaxBatch && p.mayBeWide() {
+		return p.widest.messages
 	}
-	return min(p.o.Batch, p.c.carrier.maxPerRequest())
+	return min(p.o.Batch, MaxBatch)
+}
+
+// takeLocked removes the batches of one request from a queue that has a sendable batch.
+func (p *Producer) takeLocked(q *batchQueue) []*batch {
+	first := q.take()
+	batches := []*batch{first}
+	if !p.mayBeWide() {
+		return batches
+	}
+	size := requestSize{len(first.messages), first.bytes}
+	for b := q.first(p.o.Linger); b != nil && b.kind == first.kind; b = q.first(p.o.Linger) {
+		size.messages += len(b.messages)
+		size.bytes += b.bytes
+		if size.messages > p.widest.messages || size.bytes > min(p.widest.bytes, p.quickBytes) {
+			break
+		}
+		batches = append(batches, q.take())
+	}
+	return batches
+}
+
+// noteDurationLocked lets requests have twice the bytes of a quick one, and half those of a slow one.
+func (p *Producer) noteDurationLocked(bytes int, took time.Duration) {
+	if took < quickResponse {
+		p.quickBytes = max(p.quickBytes, 2*bytes)
+	} else {
+		p.quickBytes = min(p.quickBytes, bytes/2)
+	}
+}
+
+// partLength returns the number of messages in the first part.
+func (p *Producer) partLength(some []*outgoing) int {
+	bytes := some[0].size()
+	for n := 1; n < len(some); n++ {
+		bytes += some[n].size()
+		if n == MaxBatch || bytes > p.o.BatchBytes || wholeSeconds(some[n].delay) != wholeSeconds(some[0].delay) {
+			return n
+		}
+	}
+	return len(some)
 }
 
 // deliverWide sends messages in one wide request, or in parts if the service refuses that. If the refusal was permanent
-// and all parts succeed, the size of the request was the cause, and the Producer makes no more wide requests.
-func (p *Producer) deliverWide(some []*outgoing, delay time.Duration) {
-	bodies, o := requestFor(some, delay)
+// and all parts succeed, the form of the request was the cause, and the Producer makes no wide requests for a while.
+func (p *Producer) deliverWide(some []*outgoing) {
+	bodies, o := requestFor(some)
+	o.wide = true
 	ids, err := p.attempts(bodies, o, NotStored)
 	outcome := OutcomeOf(err)
 	if !partsMaySucceed(err) || !p.mayRepeat(o, outcome) {
@@ -33,8 +96,8 @@ func (p *Producer) deliverWide(some []*outgoing, delay time.Duration) {
 	} else {
 		_ = p.endRequest(some, o, err) // the parts get their own errors
 	}
-	if len(some) > 0 && p.deliverParts(some, delay, outcome) && !Temporary(err) {
-		p.narrow.Store(true)
+	if len(some) > 0 && p.deliverParts(some, outcome) && !Temporary(err) {
+		p.narrow.begin()
 	}
 }
 
@@ -64,7 +127,7 @@ func lacksRoom(err error) bool { return errors.Is(err, ErrHeapFull) || errors.Is
 //
 // It returns the messages that are certainly not stored. All others have their results.
 func (p *Producer) repeatAsFirstPart(some []*outgoing, wide *sendOptions) (rest []*outgoing) {
-	bodies, o := requestFor(some[:MaxBatch], wide.delay)
+	bodies, o := requestFor(some[:p.partLength(some)])
 	o.session = wide.session
 	o.wideCount = len(some)
 	ids, err := p.attempts(bodies, o, Unknown)
@@ -77,13 +140,15 @@ func (p *Producer) repeatAsFirstPart(some []*outgoing, wide *sendOptions) (rest 
 }
 
 // deliverParts sends messages in parts, and reports whether each part has succeeded. For earlier, see attempts.
-func (p *Producer) deliverParts(some []*outgoing, delay time.Duration, earlier Outcome) (accepted bool) {
+func (p *Producer) deliverParts(some []*outgoing, earlier Outcome) (accepted bool) {
 	accepted = true
-	for part := range slices.Chunk(some, MaxBatch) {
+	for len(some) > 0 {
+		part := some[:p.partLength(some)]
+		some = some[len(part):]
 		if !accepted { // the failure may have stopped a group
 			part = p.withoutStopped(part, earlier)
 		}
-		if len(part) > 0 && !p.deliverPart(part, delay, earlier) {
+		if len(part) > 0 && !p.deliverPart(part, earlier) {
 			accepted = false
 		}
 	}

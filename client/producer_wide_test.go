@@ -51,7 +51,7 @@ func TestSizesOfAProducersRequests(t *testing.T) {
 		messages int // in each of two rounds
 		want     []int
 	}{
-		"the default":       {0, &sends{}, 20, []int{16, 4, 16, 4}},
+		"the default":       {0, &sends{}, 20, []int{16, 4, 20}},
 		"wide":              {40, &sends{}, 50, []int{40, 10, 40, 10}},
 		"above the maximum": {1000, &sends{}, 300, []int{256, 44, 256, 44}},
 		"only batches":      {20, refusingWide(tooWide), 40, []int{20, 16, 4, 16, 4, 16, 16, 8}},
@@ -87,6 +87,7 @@ func TestThrottledWideRequestWithAnUnknownOutcomeIsRepeatedWhole(t *testing.T) {
 		require.Equal(t, client.Unknown, client.OutcomeOf(err), err)
 		require.Greater(t, len(server.sizes()), 2)
 		require.Equal(t, []int{40}, slices.Compact(server.sizes()))
+		require.ErrorContains(t, p.Flush(t.Context()), "39 messages have failed")
 	})
 }
 
@@ -228,7 +229,7 @@ func TestWideProducersWithRealFrontends(t *testing.T) {
 			_, err := c.CreateQueue(t.Context(), "q", client.Settings{DedupWindow: new(time.Minute)})
 			require.NoError(t, err)
 			_, err = c.Queue("q").BatchSend(t.Context(), numbered(client.MaxBatch+1), 0)
-			require.Equal(t, name == "TCP", err == nil, err)
+			require.NoError(t, err)
 			p := c.Queue("q").NewProducer(client.ProducerOptions{Batch: client.MaxWide, InFlight: 1, Linger: time.Hour})
 			var futures []client.Future
 			for i, body := range numbered(client.MaxWide) {

@@ -22,7 +22,8 @@ type carrier interface {
 	changeVisibility(ctx context.Context, queue string, handles []string, d time.Duration) error
 	retry(ctx context.Context, queue string, handles []string, d time.Duration) error
 	release(ctx context.Context, queue string, handles []string) error
-	deadLetter(ctx context.Context, queue string, handles []string, why string) error
+	// deadLetter takes one error text for all handles, or one for each.
+	deadLetter(ctx context.Context, queue string, handles []string, whys ...string) error
 	publish(ctx context.Context, topic, body string, o *PublishOptions, with *sendOptions) (string, error)
 	batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions, with *sendOptions) ([]string, error)
 	openSession(ctx context.Context, queue string, id uint64) (epoch uint64, err error)
@@ -35,6 +36,8 @@ type carrier interface {
 // sendOptions holds the optional parameters of a send. A publish uses only the fields.
 type sendOptions struct {
 	delay      time.Duration
+	delays     []time.Duration // in place of delay, one for each message; nil unless they differ
+	wide       bool            // the request has several batches of a Producer
 	fields     wire.FieldLists
 	prepared   bool
 	firstQuery time.Duration
@@ -49,6 +52,24 @@ type sendOptions struct {
 func (o *sendOptions) idempotent() bool {
 	return o.session != nil || len(o.fields[wire.DedupID]) > 0 && !slices.Contains(o.fields[wire.DedupID], "")
 }
+
+// setDelays gives each message its delay.
+func (o *sendOptions) setDelays(delays []time.Duration) {
+	for i := range delays {
+		delays[i] = time.Duration(wholeSeconds(delays[i])) * time.Second
+	}
+	o.delay = delays[0]
+	if slices.Min(delays) != slices.Max(delays) {
+		o.delay = 0
+		o.delays = delays
+	}
+}
+
+// isWide reports whether a request with n messages is wide.
+func (o *sendOptions) isWide(n int) bool { return n > MaxBatch || o.wide || o.delays != nil }
+
+// answers reports whether a response with this many ids fits a request with n messages.
+func (o *sendOptions) answers(n, ids int) bool { return ids == n || (ids > 0 && ids == o.wideCount) }
 
 // safety returns the retry rule for the send.
 func (o *sendOptions) safety() retrySafety {
@@ -89,12 +110,18 @@ func (h httpCarrier) batchSend(ctx context.Context, queue string, bodies []strin
 	params := make([]Param, 1, len(bodies)+10)
 	params[0] = Param{"queueName", queue}
 	params = withList(params, o.bodyParameter(), bodies)
-	return allIDs("BatchSendMessage", len(bodies))(h.store(ctx, "BatchSendMessage", params, o, bodies...))
+	return allIDs("BatchSendMessage", len(bodies), o)(h.store(ctx, "BatchSendMessage", params, o, bodies...))
 }
 
 // store executes a send or a publish, whose bodies are in params already.
 func (h httpCarrier) store(ctx context.Context, action string, params []Param, o *sendOptions, bodies ...string) (*reply, error) {
 	params = withDelay(params, o.delay)
+	for i, delay := range o.delays {
+		params = append(params, Param{indexed("delaySeconds", i), seconds(delay)})
+	}
+	if o.isWide(len(bodies)) {
+		params = append(params, wideParam)
+	}
 	for i, values := range o.fields {
 		params = withPerMessage(params, wire.FieldNames[i], values)
 	}
@@ -107,16 +134,21 @@ func (h httpCarrier) store(ctx context.Context, action string, params []Param, o
 	return r, o.conclude(action, r.confirmation, err, bodies...)
 }
 
-func (h httpCarrier) receive(ctx context.Context, queue string, o ReceiveOptions, _ []Message) ([]Message, error) {
+func (h httpCarrier) receive(ctx context.Context, queue string, o ReceiveOptions, buffer []Message) ([]Message, error) {
 	params, action := []Param{{"queueName", queue}}, "ReceiveMessage"
 	if o.Max > 0 {
 		action = "BatchReceiveMessage"
-		params = append(params, Param{"numOfMsg", strconv.Itoa(o.Max)})
+		params = append(params, Param{"numOfMsg", strconv.Itoa(min(o.Max, MaxBatch))})
+	}
+	if o.Max > MaxBatch { // other servers ignore it
+		params = append(params, Param{"wideNumOfMsg", strconv.Itoa(o.Max)})
 	}
 	if o.Visibility > 0 {
 		params = append(params, Param{"visibilityTimeout", seconds(o.Visibility)})
 	}
-	r, err := h.c.message(ctx, action, withWait(params, o.Wait), extraTimeout(o.Wait))
+	r := new(reply)
+	decode := r.decoder(action, buffer)
+	err := h.c.exchange(ctx, action, withWait(params, o.Wait), extraTimeout(o.Wait), onlyUnsent, decode)
 	if err == nil && o.Max == 0 && len(r.messages) != 1 {
 		err = errors.New("ReceiveMessage: answer has no receiptHandle")
 	}
@@ -129,9 +161,9 @@ func (h httpCarrier) delete(ctx context.Context, queue, handle string) error {
 }
 
 func (h httpCarrier) batchDelete(ctx context.Context, queue string, handles []string) error {
-	params := make([]Param, 1, len(handles)+1)
+	params := make([]Param, 1, len(handles)+2)
 	params[0] = Param{"queueName", queue}
-	return batchFailure(h.c.message(ctx, "BatchDeleteMessage", withList(params, "receiptHandle", handles), 0))
+	return batchFailure(h.c.message(ctx, "BatchDeleteMessage", withHandles(params, handles), 0))
 }
 
 func (h httpCarrier) changeVisibility(ctx context.Context, queue string, handles []string, d time.Duration) error {
@@ -153,8 +185,12 @@ func (h httpCarrier) changeLocks(ctx context.Context, params []Param, handles []
 	return h.onHandles(ctx, "ChangeMessageVisibility", params, handles)
 }
 
-func (h httpCarrier) deadLetter(ctx context.Context, queue string, handles []string, why string) error {
-	return h.onHandles(ctx, "DeadLetterMessage", []Param{{"queueName", queue}, {"deadLetterError", why}}, handles)
+func (h httpCarrier) deadLetter(ctx context.Context, queue string, handles []string, whys ...string) error {
+	params := withPerMessage([]Param{{"queueName", queue}}, "deadLetterError", whys)
+	if len(whys) > 1 {
+		params = append(params, wideParam)
+	}
+	return h.onHandles(ctx, "DeadLetterMessage", params, handles)
 }
 
 // onHandles executes an action on receipt handles. For several handles it uses the action's Batch variant.
@@ -163,7 +199,7 @@ func (h httpCarrier) onHandles(ctx context.Context, action string, params []Para
 		_, err := h.c.message(ctx, action, append(params, Param{"receiptHandle", handles[0]}), 0)
 		return err
 	}
-	return batchFailure(h.c.message(ctx, "Batch"+action, withList(params, "receiptHandle", handles), 0))
+	return batchFailure(h.c.message(ctx, "Batch"+action, withHandles(params, handles), 0))
 }
 
 func (h httpCarrier) publish(ctx context.Context, topic, body string, o *PublishOptions, with *sendOptions) (string, error) {
@@ -173,7 +209,8 @@ func (h httpCarrier) publish(ctx context.Context, topic, body string, o *Publish
 
 func (h httpCarrier) batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions, with *sendOptions) ([]string, error) {
 	params := o.params(withList([]Param{{"topicName", topic}}, with.bodyParameter(), bodies))
-	return allIDs("BatchPublishMessage", len(bodies))(h.store(ctx, "BatchPublishMessage", params, with, bodies...))
+	const action = "BatchPublishMessage"
+	return allIDs(action, len(bodies), with)(h.store(ctx, action, params, with, bodies...))
 }
 
 func (h httpCarrier) openSession(ctx context.Context, queue string, id uint64) (uint64, error) {
@@ -187,9 +224,6 @@ func (h httpCarrier) openSession(ctx context.Context, queue string, id uint64) (
 	}
 	return out.Epoch, err
 }
-
-func (h httpCarrier) maxPerRequest() int { return MaxBatch }
-func (h httpCarrier) limitToMaxBatch()   {}
 
 // oneID returns a function that extracts the id from the response to a single send.
 func oneID(action string) func(*reply, error) (string, error) {
@@ -205,9 +239,9 @@ func oneID(action string) func(*reply, error) (string, error) {
 }
 
 // allIDs returns a function that extracts n ids from the response to a batch send.
-func allIDs(action string, n int) func(*reply, error) ([]string, error) {
+func allIDs(action string, n int, o *sendOptions) func(*reply, error) ([]string, error) {
 	return func(r *reply, err error) ([]string, error) {
-		if err == nil && len(r.ids) != n {
+		if err == nil && !o.answers(n, len(r.ids)) {
 			err = fmt.Errorf("%s: the response has %d ids for %d messages", action, len(r.ids), n)
 		}
 		if err != nil {

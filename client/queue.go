@@ -43,7 +43,7 @@ func (q *Queue) send(ctx context.Context, body string, o *sendOptions) (string, 
 }
 
 // BatchSend stores 1 to MaxBatch messages atomically, and returns their ids in the same order. The bodies may have 1 MiB in total.
-// Over TCP, cmq accepts up to MaxWide messages, unless a low rate limit or quota applies.
+// cmq accepts up to MaxWide messages, unless a low rate limit or quota applies.
 // The errors are those of Send.
 func (q *Queue) BatchSend(ctx context.Context, bodies []string, delay time.Duration) ([]string, error) {
 	return q.batchSend(ctx, bodies, &sendOptions{delay: delay})
@@ -60,7 +60,7 @@ func (q *Queue) batchSend(ctx context.Context, bodies []string, o *sendOptions) 
 
 // ReceiveOptions holds the parameters of a receive.
 type ReceiveOptions struct {
-	// Max is the maximum number of messages: up to MaxBatch, or up to MaxWide from cmq over TCP. 0 means one.
+	// Max is the maximum number of messages: up to MaxBatch, or up to MaxWide from cmq. 0 means one.
 	Max int
 	// Wait is how long to wait for the first message, at most 30 s and rounded up to whole seconds. 0 does not wait, and QueueWait
 	// uses the queue's setting.
@@ -83,8 +83,8 @@ func (q *Queue) Receive(ctx context.Context, wait time.Duration) (*Message, erro
 	return &messages[0], nil
 }
 
-// BatchReceive receives 1 to max messages. max may be up to MaxBatch, or up to MaxWide from cmq over TCP. It returns as soon as one
-// message is available. For wait, see Receive.
+// BatchReceive receives 1 to max messages. max may be up to MaxBatch, or up to MaxWide from cmq. It returns as soon as
+// one message is available. For wait, see Receive.
 func (q *Queue) BatchReceive(ctx context.Context, max int, wait time.Duration) ([]Message, error) {
 	return q.ReceiveWith(ctx, ReceiveOptions{Max: max, Wait: wait})
 }
@@ -112,7 +112,7 @@ func (q *Queue) Delete(ctx context.Context, handle string) error {
 	return err
 }
 
-// BatchDelete deletes the messages of any number of handles, with up to MaxBatch per request over HTTP and up to MaxWide over TCP. A
+// BatchDelete deletes the messages of any number of handles, with up to MaxBatch per request, or MaxWide for cmq. A
 // *BatchError lists the rejected handles; the other messages are deleted. After any other error the remaining handles are not tried,
 // and it is safe to repeat the whole call.
 func (q *Queue) BatchDelete(ctx context.Context, handles []string) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"slices"
 	"time"
 
@@ -55,6 +56,22 @@ type reply struct {
 	failed    []HandleError
 
 	confirmation
+}
+
+// decoder returns the decoder that fills r. The messages of a wide receive may use the memory of an empty buffer.
+func (r *reply) decoder(action string, buffer []Message) decoder {
+	return func(data []byte) (code int, message, requestID string, err error) {
+		*r = reply{code: -1}
+		if isPulled(data) {
+			r.messages, err = decodePulled(data, buffer)
+			return 0, "", "", err
+		}
+		err = r.decode(action, data)
+		if err == nil && r.code == -1 {
+			err = errors.New(`answer has no "code"`)
+		}
+		return r.code, r.message, r.requestID, err
+	}
 }
 
 // decode parses the response to an action on messages.

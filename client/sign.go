@@ -35,7 +35,8 @@ func newSigner(c Credentials) *signer {
 	return s
 }
 
-// form appends the signed, url-encoded parameters to dst. The string that is signed is
+// form appends the signed parameters to dst: url-encoded, or packed if they have wideParam. The string that is signed
+// is
 //
 //	"POST" host path "?" name=value&name=value…     sorted by name in byte order, values not encoded
 //
@@ -60,17 +61,24 @@ func (s *signer) form(dst []byte, host, path, action string, params []Param, now
 	for i, p := range st.params {
 		if i > 0 {
 			st.text = append(st.text, '&')
-			dst = append(dst, '&')
 		}
 		st.text = append(append(append(st.text, p.Name...), '='), p.Value...)
-		dst = appendEscaped(append(append(dst, p.Name...), '='), p.Value)
 	}
 	st.mac.Reset()
 	st.mac.Write(st.text)
 	st.sum = st.mac.Sum(st.sum[:0])
-	dst = append(dst, "&Signature="...)
-	clear(st.params)
-	return appendEscaped(dst, base64.StdEncoding.EncodeToString(st.sum))
+	st.params = append(st.params, Param{"Signature", base64.StdEncoding.EncodeToString(st.sum)})
+	defer clear(st.params)
+	if slices.Contains(params, wideParam) {
+		return appendPacked(dst, action, s.SecretID, st.params)
+	}
+	for i, p := range st.params {
+		if i > 0 {
+			dst = append(dst, '&')
+		}
+		dst = appendEscaped(append(append(dst, p.Name...), '='), p.Value)
+	}
+	return dst
 }
 
 // plain marks the bytes that need no escaping in application/x-www-form-urlencoded.

@@ -347,6 +347,9 @@ func (t *tcpCarrier) batchSend(ctx context.Context, queue string, bodies []strin
 func (t *tcpCarrier) sending(r *wire.Request, o *sendOptions) {
 	r.RequestID = t.requests.Add(1)
 	r.Delay, r.Fields = wholeSeconds(o.delay), o.fields
+	for _, delay := range o.delays {
+		r.Delays = append(r.Delays, max(wholeSeconds(delay), 0))
+	}
 	r.Prepared, r.FirstQuery = o.prepared, wholeSeconds(o.firstQuery)
 	if r.FirstQuery >= 1000 {
 		r.FirstQuery *= 1000 // servers read larger numbers as milliseconds
@@ -415,11 +418,11 @@ func onlyID(action string, call *link.Call, err error) (string, error) {
 }
 
 func (t *tcpCarrier) allIDs(ctx context.Context, action string, call *link.Call, o *sendOptions, safe retrySafety) ([]string, error) {
-	call.Request.Wide = len(call.Request.Bodies) > MaxBatch
+	call.Request.Wide = o.isWide(len(call.Request.Bodies))
 	if err := t.store(ctx, action, call, o, safe, call.Request.Bodies...); err != nil {
 		return nil, err
 	}
-	if got, want := len(call.Answer.IDs), len(call.Request.Bodies); got != want && (got == 0 || got != o.wideCount) {
+	if got, want := len(call.Answer.IDs), len(call.Request.Bodies); !o.answers(want, got) {
 		return nil, fmt.Errorf("%s: the response has %d ids for %d messages", action, got, want)
 	}
 	ids := make([]string, len(call.Answer.IDs))
@@ -537,9 +540,12 @@ func (t *tcpCarrier) release(ctx context.Context, queue string, handles []string
 	return t.changeLocks(ctx, call, handles)
 }
 
-func (t *tcpCarrier) deadLetter(ctx context.Context, queue string, handles []string, why string) error {
+func (t *tcpCarrier) deadLetter(ctx context.Context, queue string, handles []string, whys ...string) error {
 	call := t.call(wire.DeadLetter, queue)
-	call.Request.Reason = why
+	call.Request.Reason = whys[0]
+	if len(whys) > 1 {
+		call.Request.Reasons = whys
+	}
 	return t.onHandles(ctx, "DeadLetterMessage", call, handles)
 }
 

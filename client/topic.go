@@ -179,7 +179,7 @@ type PublishOptions struct {
 
 // defaults returns the fields that apply to all messages.
 func (o *PublishOptions) defaults() *Content {
-	return &Content{"", o.Headers, o.Attributes, o.System, MessageKeys{o.GroupID, o.DedupID, o.Priority}}
+	return &Content{"", o.Headers, o.Attributes, o.System, MessageKeys{o.GroupID, o.DedupID, o.Priority}, 0}
 }
 
 func (o *PublishOptions) request(messages ...Content) *sendOptions {

@@ -34,6 +34,7 @@ const maxAnswer = 128 << 20
 type httpTransport struct {
 	c         *http.Client
 	diagnosis tlsDiagnosis // has the client's TLS configuration, if it is known
+	width     *httpWidth   // learns from each response
 }
 
 func (c *Client) newHTTPTransport() httpTransport {
@@ -53,7 +54,7 @@ func (c *Client) newHTTPTransport() httpTransport {
 	if c.settings.ca != nil {
 		hc.Transport = &caTransport{ca: c.settings.ca, template: t}
 	}
-	return httpTransport{hc, tlsDiagnosis{c.settings.tls}}
+	return httpTransport{hc, tlsDiagnosis{c.settings.tls}, &c.httpWidth}
 }
 
 // roundTrip sends one form to an endpoint, and appends the body of the response to dst. An error of the type notSent
@@ -69,7 +70,11 @@ func (t httpTransport) roundTrip(ctx context.Context, to httpAddress, form, dst 
 	if err != nil {
 		return dst, notSent{err}
 	}
-	req.Header.Set("Content-Type", formType)
+	contentType := formType
+	if isPacked(form) {
+		contentType = packedType
+	}
+	req.Header.Set("Content-Type", contentType)
 	req.Header.Set("User-Agent", requestClient) // for a server that refuses the request without reading its body
 	resp, err := t.c.Do(req)
 	if err != nil {
@@ -77,7 +82,11 @@ func (t httpTransport) roundTrip(ctx context.Context, to httpAddress, form, dst 
 	}
 	defer resp.Body.Close()
 	buf := bytes.NewBuffer(dst)
+	buf.Grow(int(min(max(resp.ContentLength, 0), maxBatchBytes)) + bytes.MinRead)
 	if _, err := buf.ReadFrom(io.LimitReader(resp.Body, maxAnswer)); err != nil {
+		return dst, err
+	}
+	if err := t.width.noteResponse(form, resp, buf.Bytes()[len(dst):]); err != nil {
 		return dst, err
 	}
 	if resp.StatusCode != http.StatusOK {
@@ -109,10 +118,18 @@ func (t httpTransport) failed(to httpAddress, conn net.Conn, err error, unsent b
 	return notSent{err}
 }
 
+// errBodyTooLarge is the refusal of a request that exceeds the limit of a proxy. It has the codes of a batch that
+// exceeds the service's limit.
+var errBodyTooLarge = &Error{Code: 4470, Module: 10300, Reason: "batch_size",
+	Message: "the request is too large for the server or a proxy (HTTP status 413); raise its limit, or send less"}
+
 // statusError returns the error for a response with a status other than 200. Some have the service's usual JSON form:
 // 503 and 408 mean that this server has executed nothing and another server may serve the request, and ErrNotPrivate
 // means that TLS is required.
 func statusError(status int, answer []byte) error {
+	if status == http.StatusRequestEntityTooLarge {
+		return new(*errBodyTooLarge)
+	}
 	var refusal struct {
 		Code      int
 		Message   string

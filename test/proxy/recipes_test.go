@@ -8,6 +8,7 @@ import (
 	"net/http/cookiejar"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -62,6 +63,38 @@ func TestRecipesForClients(t *testing.T) {
 			t.Run("console", func(t *testing.T) { checkConsole(t, s, web, "/console/") })
 		})
 	}
+}
+
+// The recipes raise nginx's limit on bodies. The SDK's defaults must not need that.
+func TestWideRequestsPassNginxWithItsDefaults(t *testing.T) {
+	t.Parallel()
+	const messages = 3000
+	s := startServer(t, trustProxy, false)
+	front := startNginx(t, s, "server { listen 7670; location / { proxy_pass http://10.0.0.1:7670; "+
+		"proxy_set_header Host $http_host; } }")
+	c := s.sdk(t, new(host), "http://"+front["7670"])
+	_, err := c.CreateQueue(t.Context(), "q", client.Settings{})
+	require.NoError(t, err)
+	q := c.Queue("q")
+	body := strings.Repeat("%", 4<<10)
+	_, err = q.BatchSend(t.Context(), slices.Repeat([]string{body}, client.MaxWide), 0)
+	require.ErrorContains(t, err, "HTTP status 413")
+	require.Equal(t, client.NotStored, client.OutcomeOf(err))
+
+	for _, o := range []client.ProducerOptions{{}, {Batch: client.MaxWide, BatchBytes: 1 << 20}} {
+		p := q.NewProducer(o)
+		for range messages {
+			_, err := p.SendAsync(t.Context(), body)
+			require.NoError(t, err)
+		}
+		require.NoError(t, p.Close(t.Context()))
+	}
+	received, err := q.BatchReceive(t.Context(), client.MaxWide, 0)
+	require.NoError(t, err)
+	require.Len(t, received, client.MaxWide)
+	a, err := q.Attributes(t.Context())
+	require.NoError(t, err)
+	require.EqualValues(t, 2*messages, a.ActiveMsgNum+a.InactiveMsgNum)
 }
 
 func TestRecipeForTheConsole(t *testing.T) {

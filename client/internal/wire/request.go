@@ -16,6 +16,7 @@ type Request struct {
 	Body        string     // Send, Publish
 	Bodies      []string   // BatchSend, BatchPublish
 	Delay       int64      // Send, BatchSend: seconds
+	Delays      []int64    // BatchSend: in place of Delay, one for each of Bodies
 	Prepared    bool       // Send, BatchSend: stored, but invisible until it is confirmed
 	FirstQuery  int64      // of a prepared message: time until the server's first query; 0: the queue's setting
 	Tags        []string   // Publish, BatchPublish
@@ -27,6 +28,7 @@ type Request struct {
 	Handle      uint64     // Delete
 	Handles     []uint64   // BatchDelete, ChangeVisibility, DeadLetter
 	Reason      string     // DeadLetter: the consumer's error text
+	Reasons     []string   // DeadLetter: in place of Reason, one for each of Handles
 	Uncounted   bool       // ChangeVisibility with Lock 0: the receives are undone
 	Retry       bool       // ChangeVisibility: the locks only postpone retries
 	Waiting     int64      // StopWaiting: seqno of the receive
@@ -147,6 +149,9 @@ func (e *encoder) body(r *Request) {
 	case BatchSend:
 		e.texts(r.bodiesField(), r.Bodies)
 		e.sending(r)
+		for _, delay := range r.Delays {
+			e.number(10102, uint64(delay))
+		}
 	case Receive:
 		e.waiting(2, 3, r)
 	case BatchReceive:
@@ -166,8 +171,7 @@ func (e *encoder) body(r *Request) {
 			e.number(5, 1)
 		}
 	case DeadLetter:
-		e.numbers(2, r.Handles)
-		e.text(3, r.Reason)
+		e.deadLetters(r)
 	case Publish:
 		e.text(r.bodiesField(), r.Body)
 		e.labels(r)
@@ -204,6 +208,18 @@ func (e *encoder) sending(r *Request) {
 	}
 }
 
+// deadLetters writes the handles and error texts. With a text for each handle, a server that would ignore the texts
+// finds no handles.
+func (e *encoder) deadLetters(r *Request) {
+	if len(r.Reasons) > 0 {
+		e.numbers(4, r.Handles)
+		e.texts(5, r.Reasons)
+		return
+	}
+	e.numbers(2, r.Handles)
+	e.text(3, r.Reason)
+}
+
 // waiting writes poll_wait_seconds and visible_timeout, whose numbers differ between the two receives.
 func (e *encoder) waiting(wait, lock int, r *Request) {
 	if r.Wait >= 0 {
@@ -229,8 +245,12 @@ func (e *encoder) fields(r *Request) {
 	}
 }
 
-// bodiesField returns the number of the field with the message bodies.
+// bodiesField returns the number of the field with the message bodies. A server that would ignore the delays or
+// attributes of a request finds no bodies.
 func (r *Request) bodiesField() int {
+	if len(r.Delays) > 0 {
+		return 10101
+	}
 	if r.Fields.HasAttributes() {
 		return 10100
 	}
