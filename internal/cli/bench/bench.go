@@ -107,10 +107,6 @@ func (b *benchmark) connect(t connection.Target) error {
 	if len(groups) == 0 {
 		b.options.protocol, groups = "http", singletonGroups(http)
 	}
-	if b.options.protocol == "http" && b.options.Batch > client.MaxBatch {
-		return exit.Usagef("over HTTP, --batch-size must be between 1 and %d; add --tcp for up to %d",
-			client.MaxBatch, client.MaxWide)
-	}
 	for _, g := range groups {
 		c, err := t.Client(g, b.clientOptions(g[0])...)
 		if err != nil {

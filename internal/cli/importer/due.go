@@ -29,13 +29,13 @@ func (m *inputMessage) readDueTime(values []fieldValue) {
 	}
 }
 
-// sendOptions returns the options for a request that is sent now.
-func (m *inputMessage) sendOptions(now func() time.Time) client.SendOptions {
+// delayAt returns the delay for a request that is sent now.
+func (m *inputMessage) delayAt(now func() time.Time) time.Duration {
 	if m.due.IsZero() {
-		return client.SendOptions{Delay: m.delay}
+		return m.delay
 	}
 	longest := time.Duration(api.DefaultLimits().DelaySeconds.Max) * time.Second // the service rounds due times up
-	return client.SendOptions{Delay: flagvalue.RoundUpToSecond(min(max(m.due.Sub(now()), 0), longest))}
+	return flagvalue.RoundUpToSecond(min(max(m.due.Sub(now()), 0), longest))
 }
 
 // undelayedSource rejects the messages that are not due yet, because a topic would deliver them at once.

@@ -68,7 +68,7 @@ func SendToQueue(ctx context.Context, config Config, q *client.Queue, bodies []s
 	})
 	s := &sender{config: config, kind: "queue", name: q.Name(), maxSize: in.maxSize}
 	s.send = func(ctx context.Context, some []inputMessage) (client.SendResult, error) {
-		return q.SendMessages(ctx, contentsOf(some), some[0].sendOptions(config.Now))
+		return q.SendMessages(ctx, delayedContentsOf(some, config.Now), client.SendOptions{})
 	}
 	if in.Resume {
 		return s.resume(ctx, q, in, defaults.message())

@@ -37,10 +37,10 @@ type inputMessage struct {
 	warning string // about a value of the input that is not sent
 }
 
-// sameOptions reports whether two messages can share a request. A request has one set of options for all its messages, and
-// separate fields for each.
+// sameOptions reports whether two messages can share a request. A publish has the same tags and key for all its
+// messages.
 func (m *inputMessage) sameOptions(o *inputMessage) bool {
-	return m.delay == o.delay && m.due.Equal(o.due) && m.key == o.key && slices.Equal(m.tags, o.tags)
+	return m.key == o.key && slices.Equal(m.tags, o.tags)
 }
 
 // check rejects a message that the service would reject. Otherwise the service could stop a file in the middle, after a part has
@@ -75,6 +75,15 @@ func (m *inputMessage) size() int {
 
 func (m *inputMessage) keys() client.MessageKeys {
 	return client.MessageKeys{GroupID: m.fields.GroupID, DedupID: m.fields.DedupID, Priority: client.Priority(m.fields.Priority)}
+}
+
+// delayedContentsOf is contentsOf for a request that is sent to a queue now.
+func delayedContentsOf(some []inputMessage, now func() time.Time) []client.Content {
+	all := contentsOf(some)
+	for i := range all {
+		all[i].Delay = some[i].delayAt(now)
+	}
+	return all
 }
 
 func contentsOf(some []inputMessage) []client.Content {

@@ -283,7 +283,8 @@ func syncDir(dir string) {
 func (b *bookmark) send(ctx context.Context, some []inputMessage) (result client.SendResult, err error) {
 	outcome := client.NotStored
 	for begun, attempt := time.Now(), 1; ; attempt++ {
-		result, err = b.q.SendNumberedMessages(ctx, b.current.Session, b.current.Number, contentsOf(some), some[0].sendOptions(b.now))
+		messages := delayedContentsOf(some, b.now)
+		result, err = b.q.SendNumberedMessages(ctx, b.current.Session, b.current.Number, messages, client.SendOptions{})
 		if err == nil {
 			break
 		}

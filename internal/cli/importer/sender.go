@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/output"
 )
@@ -237,7 +238,7 @@ func (s *sender) sendRequests(ctx context.Context, all [][]inputMessage) error {
 			}
 			return s.sendRequests(ctx, all[i:])
 		}
-		if s.repeating && refusedForGood(err) {
+		if s.repeating && refusedForGood(err) && !refusesDelays(some, err) {
 			return s.bookmark.repetitionRefused(some, s.explainSize(ctx, some, err))
 		}
 		if len(some) > 1 && s.shouldSplitBatch(err) {
@@ -282,6 +283,14 @@ func (s *sender) explainSize(ctx context.Context, some []inputMessage, err error
 // a bookmark, the next run repeats a batch that got a temporary error, so that batch is not split.
 func (s *sender) shouldSplitBatch(err error) bool {
 	return errors.As(err, new(*client.Error)) && client.OutcomeOf(err) == client.NotStored && (s.bookmark == nil || !client.Temporary(err))
+}
+
+// refusesDelays reports whether a service has refused a request because it takes only one delay for all messages. It
+// has then refused that request in an earlier run too.
+func refusesDelays(some []inputMessage, err error) bool {
+	refusal, ok := errors.AsType[*client.Error](err)
+	differs := func(m inputMessage) bool { return m.delay != some[0].delay || !m.due.Equal(some[0].due) }
+	return ok && refusal.Reason == api.ErrParameterBatch("").Reason && slices.ContainsFunc(some, differs)
 }
 
 // refusedForGood reports whether this run has certainly not stored a request, and a retry would fail too.

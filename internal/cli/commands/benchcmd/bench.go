@@ -34,7 +34,7 @@ func Bench(a *app.App) *cobra.Command {
 	flagvalue.SizeVar(f, &o.Size, "size", 1024, "message size in bytes, or with a unit as in 64K")
 	f.IntVar(&o.Outstanding, "outstanding", 64, "maximum number of messages in requests that await a response; senders and receivers each have this limit")
 	f.IntVar(&o.Batch, "batch-size", 16,
-		"messages per request, 1 to 16, or over TCP to 256; with 1, the single-message API is used instead of the batch API")
+		"messages per request, 1 to 256; with 1, the single-message API is used instead of the batch API")
 	f.IntVar(&o.Queues, "queues", 1, "number of queues")
 	f.StringVar(&o.Queue, "queue", "", "use the queue with this name, or NAME-1, NAME-2, … for several; default: create queues, and delete them at the end")
 	flagvalue.LocalDurationVar(f, &o.Duration, "duration", 10*time.Second, "how long to measure")
