@@ -175,6 +175,9 @@ type SendResult struct {
 	Duplicates int
 	// DuplicateIndexes has the indexes of these messages.
 	DuplicateIndexes []int
+
+	// UnmatchedIndexes has the indexes of the messages that no subscription wants; see PublishOptions.AllowUnmatched.
+	UnmatchedIndexes []int
 }
 
 // SendMessages is BatchSendWith for 1 to MaxBatch messages that have their own attributes and keys. The empty fields of a message take
@@ -228,11 +231,17 @@ type confirmation struct {
 }
 
 func (o *sendOptions) resultOf(ids []string, err error) (SendResult, error) {
-	return SendResult{ids, o.confirmed.duplicates, o.confirmed.duplicateIndexes}, err
+	result := SendResult{IDs: ids, Duplicates: o.confirmed.duplicates, DuplicateIndexes: o.confirmed.duplicateIndexes}
+	for i, id := range ids {
+		if id == "" {
+			result.UnmatchedIndexes = append(result.UnmatchedIndexes, i)
+		}
+	}
+	return result, err
 }
 
 func (o *sendOptions) resultOfOne(id string, err error) (SendResult, error) {
-	if id == "" {
+	if id == "" && err != nil {
 		return SendResult{}, err
 	}
 	return o.resultOf([]string{id}, err)

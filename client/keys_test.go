@@ -109,9 +109,6 @@ func TestPublishedMessagesKeepTheirKeys(t *testing.T) {
 			got[m.Body] = keysOfMessage(m)
 		}
 		require.Equal(t, map[string]client.MessageKeys{"single": {GroupID: "a", Priority: client.PriorityUrgent}, "first": {GroupID: "default"}, "b": {GroupID: "b"}}, got)
-
-		_, err = topic.Publish(ctx, "x", client.PublishOptions{Keys: []client.MessageKeys{{DedupID: "1"}}})
-		require.ErrorContains(t, err, "only a FIFO topic accepts")
 	})
 }
 

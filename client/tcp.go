@@ -390,6 +390,7 @@ func (t *tcpCarrier) batchPublish(ctx context.Context, topic string, bodies []st
 func (t *tcpCarrier) publishing(r *wire.Request, o *PublishOptions, with *sendOptions) {
 	r.RequestID = t.requests.Add(1)
 	r.Tags, r.RoutingKey, r.Fields = o.Tags, o.RoutingKey, with.fields
+	r.Unmatched = o.AllowUnmatched
 }
 
 // store makes a call that sends or publishes messages.

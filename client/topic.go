@@ -4,6 +4,8 @@ import (
 	"context"
 	"strconv"
 	"time"
+
+	"github.com/opencmq/cmq/client/internal/wire"
 )
 
 // Topic is a handle for one topic. A published message goes to all subscriptions whose filters match. Getting a handle sends no
@@ -37,7 +39,8 @@ type TopicSettings struct {
 	Filter       Filter        `param:"filterType"` // default ByTags; cannot be changed later
 	Site         SiteMode      `param:"sitePolicy"` // default SiteAsync
 
-	// FIFO makes a topic that keeps the order within each message group, drops duplicates for 5 minutes, and delivers only to queues.
+	// FIFO makes a topic that keeps the order within each message group, needs deduplication ids, and delivers only
+	// to queues.
 	// It can be chosen only in CreateTopic. This field and the next two are extensions of cmq. A service without them changes nothing, and
 	// the call fails: see Unsupported.
 	FIFO           *bool `param:"fifo,checked"`
@@ -55,6 +58,10 @@ type TopicSettings struct {
 	// Rewind is how long the topic keeps every published message for Topic.RewindSubscription, up to 15 days. A shorter
 	// time deletes the older messages, and 0 all of them. With it, a publish succeeds even if no subscription matches.
 	Rewind *time.Duration `param:"rewindSeconds,confirmed"`
+
+	// DedupWindow is how long the topic remembers a PublishOptions.DedupID, up to 24 hours; with 0, it refuses ids. The
+	// default is 5 minutes. Only after it was set can SNS clients give ids in a topic that is not FIFO.
+	DedupWindow *time.Duration `param:"dedupWindowSeconds,confirmed"`
 }
 
 // TopicAttributes holds the settings and the message count of a topic.
@@ -70,6 +77,11 @@ type TopicAttributes struct {
 	FIFO           bool `param:"fifo"`
 	DedupByContent bool `param:"dedupByContent"`
 	DedupPerGroup  bool `param:"dedupPerGroup"`
+
+	DedupWindow *time.Duration `param:"dedupWindowSeconds"` // nil: it was never set, and 5 minutes apply
+	// UsesIdempotencyKey is set if the header Idempotency-Key of a plain POST is a deduplication id. In a standard
+	// topic from before release 0.10, that needs a DedupWindow.
+	UsesIdempotencyKey bool `param:"usesIdempotencyKey"`
 
 	Trace         bool     `param:"trace"`
 	Tags          *Entries `param:"tags"`          // nil: none
@@ -167,7 +179,13 @@ type PublishOptions struct {
 	Tags       []string // at most 5, each of at most 16 characters
 	RoutingKey string   // at most 64 bytes and 15 dots, as in "order.paid.eu"
 
-	// See SendOptions for these fields. Only a FIFO topic accepts a DedupID.
+	// AllowUnmatched lets a publish succeed for the messages that no subscription's filters accept. They are not stored,
+	// and their ids are empty. It needs a confirmed subscription. A service without this extension ignores it, and
+	// rejects the whole request with ErrNoMatch.
+	AllowUnmatched bool
+
+	// See SendOptions for these fields. Within the topic's DedupWindow, a publish that repeats a DedupID of the same
+	// account returns the id of the first message, and reaches no subscription.
 	Headers    map[string]string
 	Attributes []MessageAttribute
 	System     SystemAttributes
@@ -183,7 +201,27 @@ func (o *PublishOptions) defaults() *Content {
 }
 
 func (o *PublishOptions) request(messages ...Content) *sendOptions {
-	return &sendOptions{fields: requestFields(o.defaults(), o.Keys, messages)}
+	request := &sendOptions{fields: requestFields(o.defaults(), o.Keys, messages)}
+	if o.DedupID != "" && repeatsInGroup(&request.fields, o.DedupID) {
+		request.fields[wire.DedupID] = []string{o.DedupID} // the service refuses one id for several messages
+	}
+	return request
+}
+
+// repeatsInGroup reports whether two messages of one group have this deduplication id.
+func repeatsInGroup(fields *wire.FieldLists, id string) bool {
+	seen := make(map[string]bool)
+	for i, own := range fields[wire.DedupID] {
+		var group string
+		if groups := fields[wire.GroupID]; len(groups) > 0 {
+			group = groups[i]
+		}
+		if own == id && seen[group] {
+			return true
+		}
+		seen[group] = seen[group] || own == id
+	}
+	return false
 }
 
 func (o *PublishOptions) params(p []Param) []Param {
@@ -191,8 +229,14 @@ func (o *PublishOptions) params(p []Param) []Param {
 	if o.RoutingKey != "" {
 		p = append(p, Param{"routingKey", o.RoutingKey})
 	}
+	if o.AllowUnmatched {
+		p = append(p, Param{"allowUnmatched", "true"})
+	}
 	return p
 }
+
+// unmatchedID is the id with which the service reports a message for PublishOptions.AllowUnmatched.
+const unmatchedID = "0"
 
 // Publish stores one message for all matching subscriptions and returns its id.
 //
@@ -208,6 +252,9 @@ func (t *Topic) publish(ctx context.Context, body string, o *PublishOptions, wit
 	id, err := sendRepeating(ctx, t.c, with, func() (string, error) {
 		return t.c.carrier.publish(ctx, t.name, body, o, with)
 	})
+	if id == unmatchedID {
+		id = ""
+	}
 	op.endMessage(ctx, id, err)
 	return id, err
 }
@@ -222,6 +269,11 @@ func (t *Topic) batchPublish(ctx context.Context, bodies []string, o *PublishOpt
 	ids, err := sendRepeating(ctx, t.c, with, func() ([]string, error) {
 		return t.c.carrier.batchPublish(ctx, t.name, bodies, o, with)
 	})
+	for i := range ids {
+		if ids[i] == unmatchedID {
+			ids[i] = ""
+		}
+	}
 	op.end(ctx, err)
 	return ids, err
 }

@@ -24,7 +24,7 @@ func TestEveryFieldIsCarried(t *testing.T) {
 			{"quotes", "String", []byte(strings.Repeat(`"`, 40))}, {"订单", "String", []byte("<two>\nlines")},
 		},
 		TraceHeader: "Root=1", Subject: "é", Structure: JSONStructure,
-		GroupID: "g", DedupID: "d", Priority: PriorityLow,
+		GroupID: "g", DedupID: "d", Priority: PriorityLow, DedupScope: "2",
 		Sender: "7", Sequence: 8, Copy: "00000000ab",
 	}
 	requireNoEmptyField(t, Content{[]byte("x"), all})
@@ -49,6 +49,7 @@ func TestEveryFieldIsCarried(t *testing.T) {
 	copied, refusal := read.Pack()
 	require.Nil(t, refusal)
 	all.Sender, all.Sequence, all.Copy = "", 0, ""
+	all.DedupScope = ""
 	require.Equal(t, all, copied.Unpack())
 }
 

@@ -35,6 +35,15 @@ const FeatureFairness = SharedLevel(Level10)
 // FeatureSkippedGroups: Replay.Skip, ReplayPage.Skips, and the skipped groups of a replay in a shard's snapshot.
 const FeatureSkippedGroups = SharedLevel(Level10)
 
+// FeatureTopicDedup: Topic.Dedup, Publish.DedupWindow and MessageKeys.DedupScope.
+const FeatureTopicDedup = SharedLevel(Level10)
+
+// FeatureTopicDedupInCluster: the set of every deleted topic must drop it, because it may have a deduplication shard.
+const FeatureTopicDedupInCluster = ClusterLevel(FeatureTopicDedup)
+
+// FeatureReportedUnmatched: Publish.ReportUnmatched.
+const FeatureReportedUnmatched = SharedLevel(Level10)
+
 // FeatureTLSByDefault: a certificate alone makes a node require TLS. With older data, tls.required must be written.
 const FeatureTLSByDefault = ClusterLevel(Level10)
 

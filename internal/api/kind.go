@@ -177,13 +177,13 @@ func (k Kind) Logged() bool { return k.traits().logged }
 func (k Kind) Waits() bool { return k.traits().waits }
 
 // Repeatable reports whether the request may be retried when its outcome is unknown. A Send is repeatable if the shard deduplicates
-// it: by its session, or because every message has a deduplication id. A FIFO topic deduplicates every Publish.
+// it: by its session, or because every message has a deduplication id. So is a Publish with such ids.
 func (r Request) Repeatable() bool {
 	switch c := r.Call.(type) {
 	case *Send:
 		return c.Session.ID != 0 || allHaveDedupIDs(c.Attributes)
 	case *Publish:
-		return c.FIFO
+		return c.FIFO || (c.DedupWindow > 0 && allHaveDedupIDs(c.Attributes))
 	case *Receive: // a repetition would find the message locked by the first attempt
 		if c.At != (Span{}) {
 			return false

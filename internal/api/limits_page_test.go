@@ -98,7 +98,7 @@ Each protocol keeps the limits of its original service, although all work on the
 | Retention | 1 minute to 14 days | 4 days by default | 30 s to 15 days; in API 2.0, less than 1 minute needs the parameter shortRetention |
 | Visibility timeout | 0 s to 12 hours | none | 1 s to 12 hours |
 | Long poll | 20 s | none | 30 s |
-| Deduplication window | 5 minutes | 5 minutes | up to 1 day; 5 minutes in a topic |
+| Deduplication window | 5 minutes | 5 minutes | up to 1 day |
 | Sources of a dead-letter queue | any number | any number | 6 queues |
 | Size of an HTTP request | 8 MiB | 8 MiB | 4 MiB |
 | Tags of a queue or topic | 50 | 50 | 50 |

@@ -25,8 +25,9 @@ const MemoryWarningPercent = 70
 // ErrMemoryFullOf is ErrMemoryFull for a queue or topic whose own records take much memory, mostly those of this kind.
 func ErrMemoryFullOf(kind MemoryKind, topic bool) *Error {
 	switch {
-	case kind == MemoryOfDedupIDs && topic: // its window is fixed
-		return errMemoryFull(Phrasef("wait until this topic's deduplication ids expire"))
+	case kind == MemoryOfDedupIDs && topic:
+		return errMemoryFull(Phrasef(
+			"wait until this topic's deduplication ids expire, shorten its deduplication window"))
 	case kind == MemoryOfDedupIDs:
 		return errMemoryFull(Phrasef("wait until this queue's deduplication ids expire, shorten its deduplication window"))
 	case topic:

@@ -15,6 +15,9 @@ type MessageKeys struct {
 	GroupID  string
 	DedupID  string
 	Priority Priority
+	// DedupScope is the account that has published the message with a DedupID to a topic of another account, or "".
+	// Equal ids in different scopes are not duplicates. The router sets it, and no client sees it.
+	DedupScope string `json:",omitempty"`
 }
 
 // MaxKeyLength is the maximum length of a group id and of a deduplication id.
@@ -47,7 +50,9 @@ func ContentDedupID(body []byte) string {
 // Keys returns MessageAttributes.MessageKeys.
 func (p PackedAttributes) Keys() MessageKeys {
 	s := p.scan()
-	return MessageKeys{GroupID: string(s.group), DedupID: string(s.dedup), Priority: s.priority}
+	return MessageKeys{
+		GroupID: string(s.group), DedupID: string(s.dedup), Priority: s.priority, DedupScope: string(s.scope),
+	}
 }
 
 // WithKeys returns the attributes with these keys in place of the keys that they have.
@@ -59,6 +64,9 @@ func (p PackedAttributes) WithKeys(keys MessageKeys) PackedAttributes {
 	m.MessageKeys = keys
 	return m.Pack()
 }
+
+// HasDedupID reports whether the message has a deduplication id. It does not allocate.
+func (p PackedAttributes) HasDedupID() bool { return len(p.scan().dedup) > 0 }
 
 // allHaveDedupIDs reports whether the list is not empty, and all its messages have a deduplication id.
 func allHaveDedupIDs(list []PackedAttributes) bool {
@@ -229,5 +237,9 @@ func NewDedupHash[T ~string | ~[]byte](id T) DedupHash {
 // Hashes returns the hashes of the keys.
 func (p PackedAttributes) Hashes() KeyHashes {
 	s := p.scan()
-	return KeyHashes{NewGroupKey(s.group, s.priority), NewDedupHash(s.dedup)}
+	id := s.dedup
+	if len(id) > 0 && len(s.scope) > 0 {
+		id = slices.Concat(s.scope, []byte{' '}, id) // no id has a space
+	}
+	return KeyHashes{NewGroupKey(s.group, s.priority), NewDedupHash(id)}
 }

@@ -26,6 +26,7 @@ const entriesMarker = 0xff
 const (
 	senderEntry, groupEntry, dedupEntry, structureEntry, copyEntry = "s", "g", "d", "j", "c"
 
+	scopeEntry         = "a" // from FeatureTopicDedup on
 	priorityEntry      = "p" // its value is one byte
 	sequenceEntry      = "n" // its value has 8 bytes, little endian, and it is the first entry
 	substitutionsEntry = "v" // see substitutions.go; Unpack ignores it
@@ -39,10 +40,10 @@ type textEntry struct {
 	value *string
 }
 
-func (m *MessageAttributes) textEntries() [7]textEntry {
+func (m *MessageAttributes) textEntries() [8]textEntry {
 	return [...]textEntry{
 		{senderEntry, &m.Sender}, {groupEntry, &m.GroupID}, {"t", &m.TraceHeader}, {dedupEntry, &m.DedupID},
-		{"u", &m.Subject}, {structureEntry, &m.Structure}, {copyEntry, &m.Copy},
+		{"u", &m.Subject}, {structureEntry, &m.Structure}, {copyEntry, &m.Copy}, {scopeEntry, &m.DedupScope},
 	}
 }
 
@@ -169,6 +170,7 @@ func (p PackedAttributes) mayHaveName(name string) bool { return containsIgnoreC
 // scanned is what can be read from the entries without allocation. Attributes in the older form give the zero value.
 type scanned struct {
 	group, dedup, copy []byte
+	scope              []byte
 	substitutions      []byte
 	priority           Priority
 	structured         bool
@@ -191,6 +193,8 @@ func (p PackedAttributes) scan() (s scanned) {
 			s.group = value
 		case string(name) == dedupEntry:
 			s.dedup = value
+		case string(name) == scopeEntry:
+			s.scope = value
 		case string(name) == copyEntry:
 			s.copy = value
 		case string(name) == substitutionsEntry:

@@ -383,6 +383,9 @@ type Publish struct {
 	Unordered      bool `json:"-"` // as in Send
 	// AllowFiltered is AllowUnmatched for some topics. Only the router reads it.
 	AllowFiltered FilteredRule `json:"-"`
+	// ReportUnmatched gives the id 0 to each message that is not kept, and forgets its deduplication id. The router
+	// derives AllowFiltered from it.
+	ReportUnmatched bool `json:",omitempty"`
 
 	// The router sets the following fields from the topic's metadata.
 
@@ -391,6 +394,9 @@ type Publish struct {
 	AllowNoSubscription bool `json:",omitempty"`
 	FIFO                bool `json:",omitempty"` // TopicGroups.FIFO; every message then has a group id and a deduplication id
 	DedupPerGroup       bool `json:",omitempty"` // TopicGroups.DedupPerGroup
+	// DedupWindow is Topic.DedupWindow if a message has a deduplication id, and otherwise 0. For a FIFO topic, 0 stands
+	// for TopicDedupWindow.
+	DedupWindow time.Duration `json:",omitempty"`
 }
 
 // FilteredRule says when a publish succeeds although every filter rejects its messages.
@@ -450,7 +456,7 @@ func WellFormed(call Call) bool {
 	case *ChangeMessage:
 		return c.wellFormed()
 	case *Publish:
-		return !c.FIFO || allHaveDedupIDs(c.Attributes)
+		return (!c.FIFO || allHaveDedupIDs(c.Attributes)) && (c.DedupWindow <= 0 || c.HasDedupID())
 	case *Receive:
 		return !c.Joined || c.ReceiveOptions == ReceiveOptions{} && c.Attempt == DedupHash{}
 	}

@@ -22,6 +22,9 @@ type Setting struct {
 
 	Given any // points to the field of a change, which is a pointer that is nil if the setting was not given
 	Value any // points to the attribute
+	// IsSet is nil, unless a setting that was never given differs from every value. It then points to the attribute
+	// that tells the two apart. Responses, exports and forms have no value for such a setting until it is given.
+	IsSet *bool
 
 	Range   Range               // of a number
 	Choices []Choice            // if there are any, no other value is allowed
@@ -130,7 +133,7 @@ func (t SettingTable) RequiredLevel() (level SharedLevel) {
 // subscriptions have that value already, so a client that sends every setting is not refused for them.
 func (t SettingTable) DropZerosAbove(level SharedLevel) {
 	for i := range t {
-		if s := &t[i]; s.AddedIn > level && s.IsGiven() && s.given().Elem().IsZero() {
+		if s := &t[i]; s.AddedIn > level && s.IsSet == nil && s.IsGiven() && s.given().Elem().IsZero() {
 			s.given().SetZero()
 		}
 	}
@@ -142,6 +145,9 @@ func (t SettingTable) Apply() {
 		s := &t[i]
 		if !s.IsGiven() || s.Type == MapSetting {
 			continue
+		}
+		if s.IsSet != nil {
+			*s.IsSet = true
 		}
 		switch to := s.Value.(type) {
 		case *time.Duration:
@@ -163,8 +169,13 @@ func (s *Setting) IsGiven() bool { return s.Given != nil && !s.given().IsNil() }
 // Repeats reports whether the change, which must have the setting, gives the attribute of the other row.
 func (s *Setting) Repeats(other *Setting) bool { return s.given().Elem().Equal(other.value()) }
 
-// IsZero reports whether the attribute is 0, false or empty.
-func (s *Setting) IsZero() bool { return s.Value == nil || s.value().IsZero() }
+// IsZero reports whether the attribute is 0, false or empty. With IsSet, it reports that the setting was never given.
+func (s *Setting) IsZero() bool {
+	if s.IsSet != nil {
+		return !*s.IsSet
+	}
+	return s.Value == nil || s.value().IsZero()
+}
 
 // IsNumber reports whether the API writes the setting as a number.
 func (s *Setting) IsNumber() bool {

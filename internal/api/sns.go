@@ -200,18 +200,12 @@ const (
 
 // TopicGroups says how a topic treats the keys of messages.
 type TopicGroups struct {
-	// FIFO topics keep the order within each message group, deduplicate, and deliver only to queues. It is fixed at creation.
+	// FIFO topics keep the order within each message group, need deduplication ids, and deliver only to queues.
+	// It is fixed at creation.
 	FIFO           bool
 	DedupByContent bool // a message without a deduplication id gets the hash of its body
 	DedupPerGroup  bool // equal deduplication ids in different groups are not duplicates
 }
-
-// TopicDedupWindow is how long a FIFO topic remembers a deduplication id. Replicas apply it, so it must not change.
-const TopicDedupWindow = 5 * time.Minute
-
-// DedupShard returns the id of the shard in which a FIFO topic keeps its deduplication ids and its last sequence number. The topic's
-// set creates that shard at the first publish. It has no messages, and the metadata does not list it.
-func (t TopicID) DedupShard() ShardID { return QueueID(t).Shard(1) }
 
 // TopicGroupSettings changes TopicGroups. A nil field was not given.
 type TopicGroupSettings struct {

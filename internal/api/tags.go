@@ -162,6 +162,8 @@ func TaggedFields(t *Tags, call Call) {
 		t.Flag(3, TagOrVariant, &c.AllowNoSubscription)
 		t.Flag(4, TagOrVariant, &c.FIFO)
 		t.Flag(5, TagOrVariant, &c.DedupPerGroup)
+		t.Duration(10, FeatureTopicDedup, &c.DedupWindow)
+		t.Flag(11, FeatureReportedUnmatched, &c.ReportUnmatched)
 	case *ChangeDelay:
 		t.Flag(1, TagOnly, &c.FreeGroup)
 	case *ChangeMessage:

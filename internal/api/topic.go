@@ -69,6 +69,7 @@ type Topic struct {
 	Trace        bool
 	Site         SitePolicy // also applies to its subscriptions
 	Groups       TopicGroups
+	Dedup        TopicDedup `json:",omitzero"`
 	SNS          SNSTopic
 	Version      uint64 // grows with every change of an attribute
 	Created      time.Time
@@ -84,6 +85,7 @@ type TopicSettings struct {
 	MaxMsgSize          *int64 // bytes
 	MsgRetentionSeconds *int64
 	RewindSeconds       *int64
+	DedupWindowSeconds  *int64      `json:",omitempty"`
 	Filter              *FilterType // at creation only
 	Trace               *bool
 	SiteMode            *SiteMode // as for a queue

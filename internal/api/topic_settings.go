@@ -32,7 +32,15 @@ func TopicTable(s *TopicSettings, t *Topic, l *Limits) SettingTable {
 		{
 			Name: "fifo", Flag: "fifo", Type: SwitchSetting, Given: &s.Groups.FIFO, Value: &t.Groups.FIFO,
 			Section: GroupSection, Fixed: true,
-			Usage: "keep the order within each message group, drop duplicates for 5 minutes, and deliver only to queues; cannot be changed later",
+			Usage: "keep the order within each message group, require deduplication ids, and deliver only to queues; " +
+				"cannot be changed later",
+		},
+		{
+			Name: "dedupWindowSeconds", Flag: "dedup-window", Type: SecondsSetting, Section: GroupSection,
+			Given: &s.DedupWindowSeconds, Value: &t.Dedup.Window, IsSet: &t.Dedup.WindowSet,
+			Range: l.DedupWindowSeconds, AddedIn: FeatureTopicDedup,
+			Usage: "time after a publish in which a message with the same deduplication id is dropped, up to 24h; " +
+				"0s refuses ids; if it is not set, 5m applies, but SNS clients can give ids only in a FIFO topic",
 		},
 		{
 			Name: "dedupByContent", Flag: "dedup-by-content", Type: SwitchSetting, Given: &s.Groups.DedupByContent, Value: &t.Groups.DedupByContent,

@@ -145,8 +145,15 @@ func (m *Machine) completeSend(c *Call, index uint64, r *broker.Result) {
 	m.stored(c, index, r)
 }
 
+var errTopicDedupFull = api.ErrDedupFull.Variant(api.ErrDedupFull.Reason, api.Phrasef(
+	"the topic remembers its maximum number of deduplication ids; try again later, or shorten dedupWindowSeconds"))
+
 func (m *Machine) completePublish(c *Call, index uint64, r *broker.Result) {
 	delete(m.views.byID, c.req.Shard) // no shard has the topic's id, so nothing else would drop this view
+	if r.Err != nil && r.Err.Is(api.ErrDedupFull) {
+		c.refuse(errTopicDedupFull)
+		return
+	}
 	if r.Err != nil {
 		c.refuse(r.Err)
 		return
@@ -170,15 +177,20 @@ func (m *Machine) stored(c *Call, index uint64, r *broker.Result) {
 		ids[i] = api.NewMsgID(cmp.Or(r.Set, m.cfg.Set), index, r.FirstSlot+uint16(i))
 	}
 	numbers := &res.Reply.Positions
-	if c.req.Call.Kind() == api.KindPublish {
+	publish, isPublish := c.req.Call.(*api.Publish)
+	if isPublish {
 		numbers = &res.Reply.Sequences
 	}
 	var duplicates []int
 	for i, stored := range r.Stored {
-		if r.Duplicates > 0 && r.Duplicates < r.N && stored.ID != ids[i] { // a duplicate has the id of its original
+		hasOriginalID := stored.ID != ids[i] && stored.ID != 0
+		if r.Duplicates > 0 && r.Duplicates < r.N && hasOriginalID {
 			duplicates = append(duplicates, i)
 		}
-		ids[i], *numbers = stored.ID, append(*numbers, stored.Seq)
+		ids[i] = stored.ID
+		if !isPublish || publish.FIFO {
+			*numbers = append(*numbers, stored.Seq)
+		}
 	}
 	if duplicates != nil {
 		res.Reply.Payload = api.Payload(duplicates)

@@ -33,9 +33,9 @@ func (wc *workCounter) count(c *Call) {
 }
 
 // countUnchanged returns api.Work.Unchanged. Package destination converts a message for a raw subscription if it has a
-// text for each protocol, if it lacks api.SharedCopy, or if it must lose the keys of a FIFO topic.
+// text for each protocol, if it lacks api.SharedCopy, or if it must lose its keys.
 func countUnchanged(publish *api.Publish) (n int64) {
-	if publish.FIFO {
+	if publish.Deduplicates() {
 		return 0
 	}
 	for _, attributes := range publish.Attributes {

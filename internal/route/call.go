@@ -44,6 +44,12 @@ func (r *Router) Start(by api.Caller, owner, name string, op api.Call, done func
 	switch op := op.(type) {
 	case *api.Prepare:
 		op.Origin.Node = r.cfg.Site.GlobalNodeID(r.cfg.Node)
+	case *api.Publish:
+		// Below the level, the batch is all or nothing, as at a server that does not know the field.
+		op.ReportUnmatched = op.ReportUnmatched && r.SharedLevel() >= api.FeatureReportedUnmatched
+		if op.ReportUnmatched {
+			op.AllowFiltered = api.FilteredIfConfirmed
+		}
 	case *api.Queries:
 		op.Node = r.cfg.Site.GlobalNodeID(r.cfg.Node)
 	case *api.Receive:
@@ -89,7 +95,7 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 		if t == nil {
 			return shard, nil
 		}
-		c.forTopic, refusal = prepareForTopic(t, publish)
+		c.forTopic, refusal = c.r.prepareForTopic(t, c.req.By, publish)
 		if refusal != nil || checkPublishWork(table, t, publish) != nil { // the table may be stale
 			return shard, nil
 		}

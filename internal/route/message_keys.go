@@ -46,33 +46,3 @@ func checkPreparedKeys(prepare *api.Prepare) error {
 	}
 	return nil
 }
-
-// prepareForTopic checks that the topic supports the keys of each message, and returns the call to send to the topic's set. It does not
-// modify publish, because a later attempt may find a topic with other settings.
-func prepareForTopic(t *api.Topic, publish *api.Publish) (*api.Publish, error) {
-	if !t.Groups.FIFO {
-		if slices.ContainsFunc(publish.Attributes, func(stored api.PackedAttributes) bool { return stored.Keys().DedupID != "" }) {
-			return nil, api.ErrUnsupported("only a FIFO topic accepts a message with a deduplication id")
-		}
-		return publish, nil
-	}
-	prepared := *publish
-	prepared.FIFO, prepared.DedupPerGroup = true, t.Groups.DedupPerGroup
-	prepared.Attributes = make([]api.PackedAttributes, len(publish.Bodies))
-	copy(prepared.Attributes, publish.Attributes)
-	for i, body := range publish.Bodies {
-		keys := prepared.Attributes[i].Keys()
-		switch {
-		case keys.GroupID == "":
-			return nil, api.ErrUnsupported("a FIFO topic needs a group id for each message")
-		case keys.Priority != api.PriorityNormal:
-			return nil, api.ErrUnsupported("a FIFO topic does not accept a message with a priority")
-		case keys.DedupID == "" && !t.Groups.DedupByContent:
-			return nil, api.ErrUnsupported("a FIFO topic needs a deduplication id for each message, unless it deduplicates by content")
-		case keys.DedupID == "":
-			keys.DedupID = api.ContentDedupID(body)
-			prepared.Attributes[i] = prepared.Attributes[i].WithKeys(keys)
-		}
-	}
-	return &prepared, nil
-}

@@ -33,7 +33,7 @@ func (c *call) publish(ctx context.Context, publish *api.Publish) (*api.Reply, e
 		err = checkPublishWork(c.r.cfg.Meta.Table(), t, publish)
 	}
 	if err == nil {
-		publish, err = prepareForTopic(t, publish)
+		publish, err = c.r.prepareForTopic(t, c.req.By, publish)
 	}
 	switch {
 	case err != nil:

@@ -235,8 +235,10 @@ func TestPublishToAFIFOTopic(t *testing.T) {
 			_, err = publish("orders.fifo", "x", keys)
 			require.ErrorContains(t, err, want)
 		}
+		off := api.TopicSettings{DedupWindowSeconds: new(int64(0))}
+		require.NoError(t, c.router(3).SetTopicAttributes(ctx, "me", "news", off))
 		_, err = publish("news", "x", keys)
-		require.ErrorContains(t, err, "only a FIFO topic")
+		require.ErrorContains(t, err, "the topic does not deduplicate")
 
 		c.nodes[3].fallBehind()
 		require.NoError(t, c.router(1).SetTopicAttributes(ctx, "me", "orders.fifo", api.TopicSettings{Groups: api.TopicGroupSettings{DedupByContent: new(true)}}))

@@ -252,7 +252,7 @@ func TestTopicRouteBeginsWithTheLeader(t *testing.T) {
 func TestForcedDeletionsReachTheShardsOfSubscriptions(t *testing.T) {
 	c, dead := withQueue(t, 1)
 	r, ctx := c.router(1), t.Context()
-	_, err := r.CreateTopic(ctx, "me", "news", api.TopicSettings{})
+	topicID, err := r.CreateTopic(ctx, "me", "news", api.TopicSettings{})
 	require.NoError(t, err)
 	settings := toURL()
 	settings.DeadLetter = &dead.Name
@@ -267,5 +267,7 @@ func TestForcedDeletionsReachTheShardsOfSubscriptions(t *testing.T) {
 	require.NoError(t, r.ForceDeleteTopic(ctx, "me", "news"))
 	require.Nil(t, r.KnownTopic("me", "news"))
 	require.Nil(t, c.ask(sub.Shard(), &api.Status{}))
-	require.Empty(t, c.metadataCache.Table().Tasks())
+	tasks := c.metadataCache.Table().Tasks()
+	require.Len(t, tasks, 1, "only the drop of the topic's deduplication ids is left to the controller")
+	require.Equal(t, topicID.Shard(), tasks[0].Shard)
 }

@@ -172,7 +172,7 @@ type queue struct {
 	ordered         bool   // it always delivers one message at a time
 	hasProducers    bool
 	fed             bool              // a subscription delivers to it
-	fedByFIFOTopic  bool              // the topic of that subscription deduplicates
+	fedWithDedupIDs bool              // the topic of that subscription deduplicates
 	backlog         bool              // see backlogs.go
 	noConsumers     bool              // no client receives its messages before the final drain
 	job             uint64            // id of the newest job
@@ -305,7 +305,7 @@ func (q *queue) settings() *check.Settings {
 	s := &check.Settings{Retention: q.attrs.MsgRetention, Rewind: q.attrs.Rewind, Fed: q.fed, Ordered: q.ordered}
 	s.FIFO, s.MaxInFlightPerGroup = q.attrs.Groups.FIFO, q.attrs.Groups.MaxInFlight
 	s.DedupWindow, s.DedupPerGroup = q.attrs.Dedup.Window, q.attrs.Dedup.PerGroup
-	if q.fedByFIFOTopic {
+	if q.fedWithDedupIDs {
 		s.DedupWindow, s.DedupAtTopic = api.TopicDedupWindow, true
 	}
 	s.RetryDelay, s.MaxRetryDelay = q.attrs.Backoff.Delay, q.attrs.Backoff.MaxDelay

@@ -10,7 +10,8 @@ import (
 )
 
 // A seed with topics and with group policies gets a further topic, which has filter policies and an inactive
-// subscription, and is usually a FIFO topic. Most of its publishes allow unmatched messages.
+// subscription, and is usually a FIFO topic. Otherwise most of its messages have deduplication ids, if the level
+// allows them. Most of its publishes allow unmatched messages.
 
 // urgentField is the part of a body that the policy on the body accepts.
 const urgentField = `"urgent":true`
@@ -26,7 +27,7 @@ func (w *world) makePolicyTopic(add func(name string) *queue) {
 	})
 	t.hasPolicies, t.fifo = true, s.chance(70)
 	for _, sub := range t.subscriptions {
-		sub.to.fedByFIFOTopic = t.fifo
+		sub.to.fedWithDedupIDs = true
 	}
 }
 
@@ -47,7 +48,7 @@ type eventMessage struct {
 	hasAttribute, urgent bool
 }
 
-// drawEvent returns the i-th message of a publish. In a FIFO topic it may repeat a recent message.
+// drawEvent returns the i-th message of a publish. It may repeat a recent message.
 func (a *actor) drawEvent(t *topic, i int) eventMessage {
 	const remembered = 20
 	s := a.keyRNG
@@ -58,6 +59,11 @@ func (a *actor) drawEvent(t *topic, i int) eventMessage {
 	e := eventMessage{hasAttribute: s.chance(60), urgent: s.chance(60)}
 	if t.fifo {
 		e.keys = api.MessageKeys{GroupID: sprint("g", s.IntN(3)), DedupID: sprint("d", a.number, ".", a.counter, ".", i)}
+	} else if a.w.sharedLevel() >= api.FeatureTopicDedup && s.chance(80) {
+		e.keys = api.MessageKeys{DedupID: sprint("d", a.number, ".", a.counter, ".", i)}
+		a.w.stats.hit("deduplication ids at a standard topic")
+	}
+	if e.keys.DedupID != "" {
 		t.recent = append(t.recent[max(0, len(t.recent)+1-remembered):], e)
 	}
 	return e
@@ -77,12 +83,19 @@ func (a *actor) drawEvents(t *topic) (*api.Publish, *check.Op) {
 		publish.Bodies, publish.Attributes = append(publish.Bodies, []byte(body)), append(publish.Attributes, attributes.Pack())
 		op.Bodies, op.HasHeaders, op.Keys = append(op.Bodies, body), append(op.HasHeaders, e.hasAttribute), append(op.Keys, e.keys)
 	}
+	if !t.fifo && publish.HasDedupID() {
+		publish.DedupWindow = api.TopicDedupWindow
+	}
+	if !t.fifo && publish.AllowUnmatched && a.w.sharedLevel() >= api.FeatureReportedUnmatched {
+		publish.ReportUnmatched = a.keyRNG.chance(50)
+		op.ReportUnmatched = publish.ReportUnmatched
+	}
 	return publish, op
 }
 
-// isDedupShardOn reports whether the shard is the deduplication shard of a FIFO topic that the table has on this set.
+// isDedupShardOn reports whether the shard is the deduplication shard of a topic that the table has on this set.
 func (w *world) isDedupShardOn(table *meta.Table, set api.SetID, shard api.ShardID) bool {
 	return slices.ContainsFunc(w.topics, func(t *topic) bool {
-		return t.fifo && t.id.DedupShard() == shard && table.TopicByID(t.id).Set == set
+		return t.hasPolicies && t.id.DedupShard() == shard && table.TopicByID(t.id).Set == set
 	})
 }

@@ -84,6 +84,7 @@ func neverHappened(sum *Summary) (names []string) {
 		"receives with a share for messages without a group", "retries postponed",
 		"delays changed", "shards with shared lanes", "queues sharded by key", "waiting polls examined", "receives repeated with the same handles",
 		"deduplication ids repeated after an unknown outcome", "deduplication ids repeated at a topic", "sends refused by a full table of deduplication ids",
+		"deduplication ids at a standard topic",
 	) {
 		if sum.Hits[name] == 0 {
 			names = append(names, name)

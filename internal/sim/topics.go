@@ -21,7 +21,7 @@ type topic struct {
 	transient     *subscription // is added and removed during relocations, and matches nothing; nil while absent
 
 	hasPolicies, fifo bool           // see policy_topic.go
-	recent            []eventMessage // the last messages of a FIFO topic
+	recent            []eventMessage // the last messages with deduplication ids
 }
 
 // subscription is a subscription of a topic of the run.

@@ -39,9 +39,30 @@ func TestSendAndReceiveWithKeys(t *testing.T) {
 		code, _, _ := call(t, url, "", append([]string{"send", "q"}, wrong...)...)
 		require.Equal(t, exit.Usage, code, wrong)
 	}
-	code, _, errs = call(t, url, `{"body":"x","dedupId":"d"}`, "topic", "publish", "t", "--jsonl")
+}
+
+func TestTopicDeduplicatesForItsWindow(t *testing.T) {
+	url := newHTTPServer(t)
+	mustRun(t, url, "topic", "create", "t", "--rewind", "1h")
+	require.NotContains(t, mustRun(t, url, "export"), "dedup-window", "the default would count as a choice")
+	first := mustRun(t, url, "topic", "publish", "t", "x", "--dedup-id", "d")
+	code, out, errs := call(t, url, `{"body":"y","dedupId":"d"}`, "topic", "publish", "t", "--jsonl")
+	require.Zero(t, code, errs)
+	require.Equal(t, first, out)
+	require.Contains(t, errs, "it is a duplicate of message")
+
+	_, _, errs = call(t, url, "", "topic", "set", "t", "--dedup-window", "24h")
+	require.Contains(t, errs, "topic t accepts messages with deduplication ids at")
+
+	require.Regexp(t, `dedup window +0s`, mustRun(t, url, "topic", "set", "t", "--dedup-window", "0s"))
+	require.Contains(t, mustRun(t, url, "export"), "dedup-window: 0s")
+	code, _, errs = call(t, url, "", "topic", "publish", "t", "x", "--dedup-id", "d")
 	require.Equal(t, exit.Failure, code)
-	require.Contains(t, errs, "only a FIFO topic accepts")
+	require.Contains(t, errs, "the topic does not deduplicate")
+
+	code, _, errs = call(t, url, "", "topic", "create", "f", "--fifo", "--dedup-window", "0s")
+	require.Equal(t, exit.Failure, code)
+	require.Contains(t, errs, "a FIFO topic always deduplicates")
 }
 
 func TestFileKeepsTheOrderOfEachGroup(t *testing.T) {

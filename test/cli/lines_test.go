@@ -86,7 +86,7 @@ func TestUnknownOutcomeAdvisesFlagsAndNoGoOptions(t *testing.T) {
 	for _, c := range []struct{ endpoint, command, remedy string }{
 		{url, "send q x", "or --file and --resume"},
 		{silent.URL, "send q x", "or --file and --resume"},
-		{silent.URL, "topic publish t x", "--dedup-id (the topic must be FIFO)"},
+		{silent.URL, "topic publish t x", "a publish is safe to repeat if it has --dedup-id"},
 	} {
 		_, _, errs := call(t, c.endpoint, "", strings.Fields(c.command)...)
 		require.Contains(t, errs, "the message may or may not have been stored")

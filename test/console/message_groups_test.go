@@ -127,3 +127,18 @@ func TestCopyOfAPublishedMessageInAFIFOQueue(t *testing.T) {
 	s.postAccepted(regexp.MustCompile(`queue/orders/message/\d+`).FindString(page)) // the queue refuses a send with a priority
 	require.Equal(t, 2, strings.Count(s.page("queue/orders/messages?group=a"), "published body"))
 }
+
+func TestStandardTopicTakesADeduplicationID(t *testing.T) {
+	s := open(t)
+	s.signIn(key)
+	s.postAccepted("new-queue", "name", "orders")
+	s.postAccepted("topics", "name", "news", "filter", "tags")
+	s.postAccepted("topic/news/subscribe", "subscription", "all", "protocol", "queue", "endpoint", "orders")
+	require.Contains(t, s.page("topic/news/publish"), `name="dedup"`)
+	require.Contains(t, s.page("topic/news/publish"), `name="priority"`)
+	require.Regexp(t, `name="dedupWindowSeconds" value=""`, s.page("topic/news/settings"), "the window is not set")
+	s.postAccepted("topic/news/publish", "body", "paid", "dedup", "17")
+	s.postAccepted("topic/news/publish", "body", "paid again", "dedup", "17")
+	s.postAccepted("topic/news/publish", "body", "refunded", "dedup", "18")
+	require.NotContains(t, s.awaitText("queue/orders/messages", "refunded"), "paid again")
+}

@@ -241,7 +241,8 @@ func TestHTTPMessageKeys(t *testing.T) {
 			"a priority must be":                    {"SendMessage", []string{"queueName=q", "msgBody=x", "priority=1"}},
 			"groupId":                               {"BatchSendMessage", append([]string{"groupId.1=a", "groupId.2=b"}, batch...)},
 			"one deduplication id for each message": {"BatchSendMessage", append([]string{"dedupId=a"}, batch...)},
-			"only a FIFO topic accepts":             {"PublishMessage", []string{"topicName=t", "msgBody=x", "dedupId=a"}},
+
+			"allowUnmatched": {"PublishMessage", []string{"topicName=t", "msgBody=x", "allowUnmatched=yes"}},
 		} {
 			answer := r.do(row.action, row.params...)
 			require.Contains(t, answer, `"code":4000`, want)

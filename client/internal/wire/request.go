@@ -21,6 +21,7 @@ type Request struct {
 	FirstQuery  int64      // of a prepared message: time until the server's first query; 0: the queue's setting
 	Tags        []string   // Publish, BatchPublish
 	RoutingKey  string     // Publish, BatchPublish
+	Unmatched   bool       // Publish, BatchPublish: allow messages that no subscription wants
 	Fields      FieldLists // Send, BatchSend, Publish, BatchPublish: from 10001 on
 	Max         int        // BatchReceive: messages
 	Wait        int64      // Receive, BatchReceive: seconds; negative: the queue's setting
@@ -237,6 +238,9 @@ func (e *encoder) labels(r *Request) {
 		e.text(4, r.RoutingKey)
 	}
 	e.fields(r)
+	if r.Unmatched {
+		e.number(10110, 1)
+	}
 }
 
 func (e *encoder) fields(r *Request) {

@@ -170,6 +170,17 @@ func (v *pageRequest) rateNotices(old api.DedupPolicy, s *api.QueueSettings) []s
 	return v.lowRateNotices(p)
 }
 
+// topicRateNotices is rateNotices for a topic.
+func (v *pageRequest) topicRateNotices(s *api.TopicSettings) []string {
+	if s.DedupWindowSeconds == nil {
+		return nil
+	}
+	if rate, low := expiry.DedupRate(time.Duration(*s.DedupWindowSeconds)*time.Second, 0); low {
+		return []string{v.t("expiry.dedupRateOfTopic", rate)}
+	}
+	return nil
+}
+
 func (v *pageRequest) lowRateNotices(p api.DedupPolicy) []string {
 	if rate, low := expiry.DedupRate(p.Window, p.MaxIDs); low {
 		return []string{v.t("expiry.dedupRate", rate)}

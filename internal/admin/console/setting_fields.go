@@ -54,6 +54,9 @@ func (v *pageRequest) settingField(row *api.Setting) *field {
 		item.Now, item.Options = strconv.FormatBool(!row.IsZero()), []option{{"false", v.t("value.off")}, {"true", v.t("value.on")}}
 	case row.Type == api.SecondsSetting:
 		item.Duration, item.Now, item.Hint = true, formatShortDuration(row.Number()), v.durationRangeHint(row.Range)
+		if row.IsSet != nil && !*row.IsSet {
+			item.Now = ""
+		}
 	case row.IsNumber():
 		item.Now, item.Hint = row.Text(), v.numberRangeHint(row.Range)
 	case row.Secret && !row.IsZero():

@@ -182,9 +182,11 @@ func byUrgency(list []*api.Subscription, load *api.TopicLoad) []*api.Subscriptio
 func (v *pageRequest) topicForm(t *topicHead) *form {
 	table := api.TopicTable(new(api.TopicSettings), t.Topic, &v.config.Limits).Changeable()
 	fields := v.settingFields(table.In(api.GeneralSection), "topicSetting")
-	if t.Groups.FIFO {
-		fields = append(fields, v.settingFields(table.In(api.GroupSection))...)
+	groups := table.In(api.GroupSection)
+	if !t.Groups.FIFO {
+		groups = api.SettingTable{*groups.Find("dedupWindowSeconds")}
 	}
+	fields = append(fields, v.settingFields(groups, "topicSetting")...)
 	for _, item := range fields {
 		if item.Options != nil {
 			item.Hint = "" // the hints of the switches are about the deduplication window of a queue
@@ -213,7 +215,7 @@ func (v *pageRequest) setTopic(t *topicHead) error {
 		if f.deletes {
 			undescribed.MsgRetentionSeconds = nil
 		}
-		return v.topicNotices(t, &undescribed)
+		return append(v.topicNotices(t, &undescribed), v.topicRateNotices(&settings)...)
 	}
 	return f.review(t.Name, "cmq topic set "+t.Name+siteFlags(settings.SiteMode), func() error {
 		return v.authorizedCall(frontend.SetTopicAttributes, t.Name, func(ctx context.Context, to frontend.Target) error {

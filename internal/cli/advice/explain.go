@@ -74,7 +74,7 @@ func (c *Command) unknownSendRemedy(err error) string {
 		return unknownSendAdvice + "\na send is safe to repeat if it has --dedup-id (the queue must deduplicate), " +
 			"or --file and --resume"
 	case c.Name == "publish":
-		return unknownSendAdvice + "\na publish is safe to repeat if it has --dedup-id (the topic must be FIFO)"
+		return unknownSendAdvice + "\na publish is safe to repeat if it has --dedup-id"
 	}
 	return unknownSendAdvice
 }

@@ -91,7 +91,8 @@ func (t *topicDefinition) exported() []settings.Item {
 	complete.settings.AWSRules = awsRulesIf(settings.HasAWSName(t.name))
 	complete.settings.Site = cmp.Or(t.settings.Site, client.SiteAsync)
 	list := slices.DeleteFunc(complete.list(), func(s settings.Item) bool {
-		return s.Row.Section == api.GroupSection && !s.Row.Fixed && !settings.DerefOrZero(t.settings.FIFO)
+		isOfFIFO := s.Row.Section == api.GroupSection && !s.Row.Fixed && s.Key != "dedup-window"
+		return isOfFIFO && !settings.DerefOrZero(t.settings.FIFO)
 	})
 	return withUnset(list, nil, "")
 }

@@ -82,7 +82,7 @@ func (all *Set) sizeLimitOf(queue string) int {
 	return 0
 }
 
-// warnOfLowRates warns about the queues that the plan limits to a low rate.
+// warnOfLowRates warns about the queues and topics that the plan limits to a low rate.
 func (p *Plan) warnOfLowRates(want, current *Set) {
 	for _, q := range sortedByName(want.queues) {
 		var oldWindow time.Duration
@@ -94,6 +94,12 @@ func (p *Plan) warnOfLowRates(want, current *Set) {
 		window, ids := *cmp.Or(q.settings.DedupWindow, &oldWindow), *cmp.Or(q.settings.MaxDedupIDs, &oldIDs)
 		if window != oldWindow || ids != oldIDs {
 			p.warnings = append(p.warnings, notice.LowRate(q.name, window, ids)...)
+		}
+	}
+	for _, t := range sortedByName(want.topics) {
+		window, old := t.settings.DedupWindow, current.topics[api.FoldName(t.name)]
+		if old == nil || settings.DerefOrZero(old.settings.DedupWindow) != settings.DerefOrZero(window) {
+			p.warnings = append(p.warnings, notice.LowRateOfTopic(t.name, window)...)
 		}
 	}
 }

@@ -374,6 +374,8 @@ func checkTopicGroups(t, old *topicDefinition) string {
 		return "fifo is chosen when a topic is created, and cannot be changed; give the new topic another name"
 	case !fifo && (settings.DerefOrZero(t.settings.DedupByContent) || settings.DerefOrZero(t.settings.DedupPerGroup)):
 		return "dedup-by-content and dedup-per-group need fifo: true"
+	case fifo && t.settings.DedupWindow != nil && *t.settings.DedupWindow == 0:
+		return "a FIFO topic always deduplicates, so its dedup-window must be at least 1s"
 	case !fifo && api.HasFIFOSuffix(t.name):
 		return fifoNameRule
 	}

@@ -30,8 +30,8 @@ func (v *FieldFlags) Add(f *pflag.FlagSet) {
 	f.StringArrayVar(&v.system, "system-attribute", nil, "AWSTraceHeader, Subject or MessageStructure of each message, as `NAME=TEXT`; may be repeated")
 	f.StringVar(&v.keys.GroupID, "group", "", "group `ID` of the messages; a FIFO queue delivers each group in order, and other queues serve groups in turn")
 	f.StringVar(&v.keys.Priority, "priority", "", "priority of the messages: urgent, high, normal or low")
-	f.StringVar(&v.keys.DedupID, "dedup-id", "", "deduplication `ID` of a single message; a queue with --dedup-window, or a FIFO topic, stores only the first "+
-		"message with this id")
+	f.StringVar(&v.keys.DedupID, "dedup-id", "", "deduplication `ID` of a single message; a topic, or a queue with "+
+		"--dedup-window, stores only the first message with this id")
 }
 
 // Fields validates the flags. bodies are the messages on the command line; if there are none, in has the messages.

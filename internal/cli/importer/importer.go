@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"sync"
@@ -88,14 +89,17 @@ func PublishToTopic(ctx context.Context, config Config, t *client.Topic, bodies 
 		return at.MaxMsgSize, nil
 	}
 	in.destination = sync.OnceValue(func() destination {
-		switch at, err := t.Attributes(ctx); {
-		case err != nil:
+		at, err := t.Attributes(ctx)
+		if err != nil {
 			return assumedDestination
-		case at.FIFO:
-			dedup := api.DedupPolicy{Window: api.TopicDedupWindow, ByContent: at.DedupByContent, PerGroup: at.DedupPerGroup}
-			return destination{dedup: dedup, usesGroups: true, refusesPriority: true}
 		}
-		return destination{}
+		// Like the header Idempotency-Key, the ids of copies and of foreign columns were not chosen for this topic.
+		if !at.FIFO && !at.UsesIdempotencyKey {
+			return destination{}
+		}
+		window := cmp.Or(at.DedupWindow, new(api.TopicDedupWindow))
+		dedup := api.DedupPolicy{Window: *window, ByContent: at.DedupByContent, PerGroup: at.DedupPerGroup}
+		return destination{dedup: dedup, usesGroups: at.FIFO, refusesPriority: at.FIFO}
 	})
 	s := &sender{config: config, kind: "topic", name: t.Name(), maxSize: in.maxSize}
 	s.send = func(ctx context.Context, some []inputMessage) (client.SendResult, error) {

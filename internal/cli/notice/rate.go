@@ -18,3 +18,17 @@ func LowRate(queue string, window time.Duration, maxIDs int) []string {
 		"messages at %s on average, and refuses more. For a higher rate, shorten --dedup-window or raise --max-dedup-ids",
 		output.Duration(window), queue, rate)}
 }
+
+// LowRateOfTopic is LowRate for a topic's window, which is nil if it does not change.
+func LowRateOfTopic(topic string, window *time.Duration) []string {
+	if window == nil {
+		return nil
+	}
+	rate, low := expiry.DedupRate(*window, 0)
+	if !low {
+		return nil
+	}
+	return []string{fmt.Sprintf("with a deduplication window of %s, topic %s accepts messages with deduplication "+
+		"ids at %s on average, and refuses more. For a higher rate, shorten --dedup-window",
+		output.Duration(*window), topic, rate)}
+}

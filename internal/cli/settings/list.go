@@ -61,7 +61,7 @@ func List(table api.SettingTable, settings any) (list []Item) {
 }
 
 func itemsOf(row *api.Setting, value reflect.Value) []Item {
-	item := Item{Key: FileKey(row), Value: value.Interface(), Empty: value.IsZero(), Row: row}
+	item := Item{Key: FileKey(row), Value: value.Interface(), Empty: value.IsZero() && row.IsSet == nil, Row: row}
 	switch v := item.Value.(type) {
 	case client.DeadLetterPolicy:
 		return deadLetterItems(row, v)

@@ -75,7 +75,7 @@ func FromAttributes[S any](table api.SettingTable, attributes any) (settings S) 
 	for _, row := range table {
 		to, from := sdkField(reflect.ValueOf(&settings).Elem(), row.Name), sdkField(reflect.ValueOf(attributes).Elem(), row.Name)
 		switch {
-		case !from.IsValid(), row.Secret, row.Range.Min > 0 && from.IsZero():
+		case !from.IsValid(), row.Secret, (row.Range.Min > 0 || row.IsSet != nil) && from.IsZero():
 		case row.Type == api.ListSetting:
 			to.Set(reflect.ValueOf(append([]string{}, from.Interface().([]string)...)))
 		case from.Kind() == reflect.Pointer && from.IsNil() && row.Type == api.TextSetting && row.Choices != nil:

@@ -148,6 +148,10 @@ func levelOfSettings(c meta.Command) api.SharedLevel {
 		return c.Settings.RequiredLevel()
 	case *meta.SetQueue:
 		return c.Settings.RequiredLevel()
+	case *meta.CreateTopic:
+		return c.Settings.Table().RequiredLevel()
+	case *meta.SetTopic:
+		return c.Settings.Table().RequiredLevel()
 	case *meta.Subscribe:
 		return c.Settings.RequiredLevel()
 	case *meta.SetSubscription:

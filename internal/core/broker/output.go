@@ -23,7 +23,7 @@ type Result struct {
 	Index      uint64         // Send: for a duplicate, the entry that has the original messages; 0: this entry
 	FirstSlot  uint16         // Send, Prepare, Transfer, Publish: slot of the first message stored
 	N          int            // Send, Prepare, Transfer, Publish: how many were stored, in consecutive slots; Move, Fold: how many were moved
-	Stored     []Stored       // Send to a FIFO queue or with keys, FIFO Publish: one item for each message; a duplicate has that of its original
+	Stored     []Stored       // Send, Publish: nil, or one for each message; a duplicate has that of its original
 	Duplicates int            // Send, Publish: how many of the N messages were duplicates, and got no position
 	Deliveries []Delivery     // Receive
 	Estimate   meter.Estimate // Receive: the estimated size with which the messages were metered; see command.CorrectUsage

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/event"
@@ -22,7 +24,8 @@ type filterResult struct {
 	leftToOriginals []share // accepted by a duplicate subscription, and by its original
 	kept            []share // for the history
 	rejections      []rejection
-	offered         int // messages that are no duplicates
+	discarded       []uint16 // the ascending slots of the new messages that no subscription or history gets
+	offered         int      // messages that are no duplicates
 }
 
 // publish gives the messages to every matching subscription. Without api.Publish.AllowUnmatched, it stores no message if any message
@@ -32,9 +35,10 @@ func (b *Broker) publish(op *command.Op, c *api.Publish, r *Result, out *Output)
 	switch {
 	case !b.admits(ownership):
 		r.Err = ownership.notServedError()
-	case !c.AllowNoSubscription && !b.hasSubscriptions(op.Shard), (c.AllowUnmatched || c.FIFO) && b.dropped.has(op.Shard):
+	case b.lacksSubscriptions(op.Shard, c) && !b.mayBeRepeat(op.Shard, c),
+		(c.AllowUnmatched || c.Deduplicates()) && b.dropped.has(op.Shard):
 		r.Err = api.ErrNoSubscription
-	case c.FIFO:
+	case c.Deduplicates():
 		b.markShipped(ownership, r, out) // even a refused publish changes the deduplication shard
 		r.Err = b.matchWithoutDuplicates(op, c, r, out)
 	default:
@@ -45,6 +49,9 @@ func (b *Broker) publish(op *command.Op, c *api.Publish, r *Result, out *Output)
 	}
 	r.FirstSlot, r.N = op.First, op.N
 	r.Discarded = b.offered > 0 && len(b.shares)+len(b.kept) == 0
+	if c.ReportUnmatched && len(b.discarded) > 0 {
+		b.reportDiscarded(op, r, out)
+	}
 	b.markShipped(ownership, r, out)
 	b.recordNewestID(ownership, op)
 	b.countPublish(op)
@@ -54,6 +61,36 @@ func (b *Broker) publish(op *command.Op, c *api.Publish, r *Result, out *Output)
 	}
 	for _, s := range b.kept {
 		b.placeInHistory(s, out)
+	}
+}
+
+// lacksSubscriptions reports whether the topic must refuse new messages because nothing could get them.
+func (b *Broker) lacksSubscriptions(topic api.ShardID, c *api.Publish) bool {
+	return !c.AllowNoSubscription && !b.hasSubscriptions(topic)
+}
+
+// mayBeRepeat reports whether all messages may be duplicates, which need no subscription to get their first ids.
+func (b *Broker) mayBeRepeat(topic api.ShardID, c *api.Publish) bool {
+	return c.DedupWindow > 0 && b.shards[dedupShardOf(topic)] != nil
+}
+
+// isDiscarded reports whether match has found no subscription and no history for the message in a slot.
+func (b *Broker) isDiscarded(slot uint16) bool {
+	_, found := slices.BinarySearch(b.discarded, slot)
+	return found
+}
+
+// reportDiscarded carries out api.Publish.ReportUnmatched in r.Stored.
+func (b *Broker) reportDiscarded(op *command.Op, r *Result, out *Output) {
+	if r.Stored == nil {
+		at := len(out.stored)
+		for i := range op.N {
+			out.stored = append(out.stored, Stored{ID: b.idOf(op.First + uint16(i))})
+		}
+		r.Stored = out.stored[at:len(out.stored):len(out.stored)]
+	}
+	for _, slot := range b.discarded {
+		r.Stored[slot-op.First] = Stored{}
 	}
 }
 
@@ -79,7 +116,8 @@ func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, 
 	t := b.topics[op.Shard]
 	inputs, all := t.inputs(), t.list()
 	b.filterResult = filterResult{
-		t.candidates(&c.Publication, b.candidates), b.shares[:0], b.leftToOriginals[:0], b.kept[:0], b.rejections[:0], 0,
+		t.candidates(&c.Publication, b.candidates), b.shares[:0], b.leftToOriginals[:0], b.kept[:0], b.rejections[:0],
+		b.discarded[:0], 0,
 	}
 	if len(c.Attributes) == 0 {
 		inputs &^= topic.Headers
@@ -119,6 +157,15 @@ func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, 
 			return api.ErrNoMatch
 		}
 		b.rejections = append(b.rejections, rejection{first: slot, n: n})
+		if len(b.kept) > 0 {
+			continue
+		}
+		for k := range n {
+			b.discarded = append(b.discarded, slot+uint16(k))
+		}
+		if forgetsDiscarded(c) {
+			passOnDedupID(op.Keys, c.DedupPerGroup, duplicate, i)
+		}
 	}
 	return nil
 }
@@ -165,7 +212,7 @@ func (b *Broker) MeasurePublish(id api.ShardID, c *api.Publish) (steps int, refu
 		steps += publication + n*content
 	}
 	shares := len(b.shares)
-	if c.FIFO && shares > 0 {
+	if c.Deduplicates() && shares > 0 {
 		shares *= b.shares[0].n // with a duplicate among them, the messages are placed one by one
 	}
 	return steps + budget.Steps() + shares*StepsPerShare, budget.Err()

@@ -10,7 +10,7 @@ import (
 
 // A topic consists of the shards of its subscriptions, which are queues that accept no direct sends. A published message is stored
 // once, and the shard of every matching subscription gets a position that refers to it. A topic has state of its own only in the form
-// of such shards; see fifo_topic.go and replay.go.
+// of such shards; see topic_dedup.go and replay.go.
 //
 //	publish ──► slots of the entry ◄──┬── position of subscription 1
 //	                                  └── position of subscription 3 (2 does not match)

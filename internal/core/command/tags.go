@@ -77,7 +77,10 @@ func (op *Op) optionalFields(f *codec.Form, kind byte) {
 func (op *Op) decodedListsMatch() bool {
 	switch c := op.Call.(type) {
 	case *api.Publish:
-		return len(c.Attributes) == op.N && (!c.FIFO || len(op.Keys) == op.N) || len(c.Attributes) == 0 && !c.FIFO
+		if c.Deduplicates() {
+			return len(c.Attributes) == op.N && len(op.Keys) == op.N
+		}
+		return len(c.Attributes) == op.N || len(c.Attributes) == 0
 	case *api.Send:
 		return len(c.Delays) == 0 || len(c.Delays) == op.N
 	case *api.ReplayPage:

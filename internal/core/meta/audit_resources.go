@@ -148,6 +148,7 @@ func (s *State) auditedTopic(owner, name string) *auditedResource {
 	r.flag("fifo", t.Groups.FIFO)
 	r.flag("dedupByContent", t.Groups.DedupByContent)
 	r.flag("dedupPerGroup", t.Groups.DedupPerGroup)
+	r.text("dedupWindowSeconds", choose(t.Dedup.WindowSet, strconv.Itoa(int(t.Dedup.Window/time.Second)), ""))
 	r.sitePolicy(t.Site)
 	r.flag("requireTls", t.SNS.RequireTLS)
 	r.flag("signWithSha256", t.SNS.SignWithSHA256)

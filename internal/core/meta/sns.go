@@ -18,7 +18,9 @@ func checkTopicGroups(topic *api.Topic, settings *api.TopicGroupSettings) *api.E
 	case settings.FIFO != nil && *settings.FIFO != g.FIFO:
 		return api.ErrUnsupported("whether a topic is FIFO is chosen when it is created, and cannot be changed; create a new topic")
 	case !g.FIFO && (g.DedupByContent || g.DedupPerGroup):
-		return api.ErrUnsupported("only a FIFO topic deduplicates messages, so a standard topic cannot have settings for deduplication")
+		return api.ErrUnsupported("only a FIFO topic can deduplicate by content or per group")
+	case g.FIFO && topic.DedupWindow() == 0:
+		return api.ErrUnsupported("a FIFO topic always deduplicates, so its dedupWindowSeconds must be at least 1")
 	}
 	return nil
 }

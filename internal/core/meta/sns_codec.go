@@ -18,13 +18,30 @@ func snsTopic(f *form, t *api.Topic) {
 			f.fail("invalid rewind window of a topic")
 		}
 	}
-	f.Bool(&t.Groups.DedupByContent)
+	dedup := t.Dedup != api.TopicDedup{} // from api.FeatureTopicDedup on
+	f.BoolWithFlag(&t.Groups.DedupByContent, &dedup)
+	if dedup {
+		topicDedup(f, &t.Dedup)
+	}
 	f.Bool(&t.Groups.DedupPerGroup)
 	textMap(f, &t.SNS.Tags)
 	textMap(f, &t.SNS.Stored)
 	f.Bool(&t.SNS.RequireTLS)
 	f.Bool(&t.SNS.SignWithSHA256)
 	topicDeliveryPolicy(f, &t.SNS.Delivery)
+}
+
+func topicDedup(f *form, d *api.TopicDedup) {
+	o := f.options(1)
+	o.flag(&d.SinceCreation)
+	o.flag(&d.WindowSet)
+	o.failIfEmptyOrUnknown("deduplication setting of a topic")
+	if d.WindowSet {
+		signed(f, &d.Window)
+	}
+	if d.Window < 0 {
+		f.fail("invalid deduplication window of a topic")
+	}
 }
 
 func snsSubscription(f *form, s *api.Subscription) {

@@ -14,7 +14,8 @@ func topic(f *form, t *api.Topic) {
 	intField(f, &t.Filter)
 	intField(f, &t.MaxMsgSize)
 	signed(f, &t.MsgRetention)
-	sns := t.Groups != api.TopicGroups{} || t.SNS != api.SNSTopic{} || t.HasHistoryShard()
+	sns := t.Groups != api.TopicGroups{} || t.SNS != api.SNSTopic{} || t.HasHistoryShard() ||
+		t.Dedup != api.TopicDedup{}
 	f.BoolWithFlag(&t.Trace, &sns)
 	if sns {
 		snsTopic(f, t)

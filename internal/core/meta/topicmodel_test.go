@@ -178,6 +178,9 @@ func (m *model) deleteTopic(owner, name string, force bool) *api.Error {
 		m.unsubscribe(owner, name, topic.subs[0].name)
 	}
 	m.topics = slices.DeleteFunc(m.topics, func(o *modelTopic) bool { return o == topic })
+	if m.level >= api.FeatureTopicDedupInCluster {
+		m.dropping = append(m.dropping, api.Shard{ID: topic.id.Shard(), Set: topic.set, Epoch: topic.version})
+	}
 	return nil
 }
 

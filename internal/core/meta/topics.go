@@ -84,6 +84,7 @@ func (s *State) planTopic(c *CreateTopic) (*api.Topic, *api.Error) {
 	if api.HasFIFOSuffix(c.Name) && !topic.Groups.FIFO {
 		return nil, api.ErrTopicName
 	}
+	topic.Dedup.SinceCreation = s.SharedLevel() >= api.FeatureTopicDedup
 	err := applyTopicSettings(topic, &c.Settings)
 	s.noteWindow(topic, new(api.Topic))
 	return topic, err
@@ -170,7 +171,8 @@ func (s *State) dropTopic(topic *api.Topic) {
 	s.removeTopic(topic)
 	sortedmap.Delete(s.tasks, topic.ID.HistoryShard())
 	// In these cases the topic's set holds its ownership, its deduplication ids or its history.
-	if topic.Placed.Relocations > 0 || topic.Site.Home != 0 || topic.Groups.FIFO || topic.HasHistoryShard() {
+	mayHaveIDs := topic.Groups.FIFO || s.level >= api.FeatureTopicDedupInCluster
+	if topic.Placed.Relocations > 0 || topic.Site.Home != 0 || mayHaveIDs || topic.HasHistoryShard() {
 		id := api.QueueID(topic.ID)
 		sortedmap.Set(s.tombstones, id, &Tombstone{Queue: id, Owner: topic.Owner, Name: topic.Name, Deleted: s.nowTime(), Shards: 1})
 		sortedmap.Set(s.tasks, topic.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: topic.Version})

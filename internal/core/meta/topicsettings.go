@@ -17,6 +17,7 @@ func topicSettings(f *form, s *api.TopicSettings) {
 		snsTopicSettings(f, s)
 	}
 	option(&o, &s.RewindSeconds, signed)
+	option(&o, &s.DedupWindowSeconds, signed) // the last bit of the bitmap
 }
 
 func subscriptionSettings(f *form, s *api.SubscriptionSettings) {

@@ -23,6 +23,7 @@ type converter struct {
 	sub       *api.Subscription
 	formatter *notification.Formatter // nil unless the subscription gets envelopes
 	dropKeys  bool                    // as at AWS, a FIFO topic passes the group id and the deduplication id only to FIFO queues
+	dropID    bool                    // a standard topic passes no deduplication id to a queue without a window
 	ownID     bool                    // the copy gets its own UUID, even if a CMQ client has published the message
 }
 
@@ -49,7 +50,8 @@ func (c *converter) shared() *transfer.Shared {
 		}
 		return out, err
 	}
-	return &transfer.Shared{Form: fmt.Sprintf("%s %t %t", form, c.dropKeys, c.ownID), Convert: convert, Text: c.sub.SNS.UUID}
+	form = fmt.Sprintf("%s %t %t %t", form, c.dropKeys, c.dropID, c.ownID)
+	return &transfer.Shared{Form: form, Convert: convert, Text: c.sub.SNS.UUID}
 }
 
 // onAllProcessors is the Parallel of a transfer.Destination.
@@ -77,11 +79,12 @@ func (c *converter) raw(m *api.Message) (transfer.Converted, error) {
 	if typed > maxRawAttributes && c.sub.Format == api.FormatSNSRaw && m.Attributes.Unpack().Sender != "" {
 		out.Refusal = fmt.Errorf("the message has %d attributes; raw delivery to a queue allows %d", typed, maxRawAttributes)
 	}
-	if !structured && !c.dropKeys && (!c.ownID || isCopy) {
+	dropsKeys := c.dropKeys || (c.dropID && m.Attributes.HasDedupID())
+	if !structured && !dropsKeys && (!c.ownID || isCopy) {
 		return out, nil
 	}
 	out.Body, out.Attributes, out.Changed = notification.Text(c.sub, m), c.forQueue(m.Attributes.Unpack()), true
-	out.Size, out.Marked = len(out.Body), !structured && !c.dropKeys
+	out.Size, out.Marked = len(out.Body), !structured && !dropsKeys
 	return out, nil
 }
 
@@ -114,7 +117,10 @@ func (c *converter) forQueue(a api.MessageAttributes) api.PackedAttributes {
 		a.Copy = api.SharedCopy
 	}
 	if c.dropKeys {
-		a.GroupID, a.DedupID = "", ""
+		a.GroupID = ""
+	}
+	if c.dropKeys || c.dropID {
+		a.DedupID, a.DedupScope = "", ""
 	}
 	return a.Pack()
 }

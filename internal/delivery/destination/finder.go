@@ -159,6 +159,7 @@ func (f *Finder) converter(ctx context.Context, t *api.Topic, s *api.Subscriptio
 		return nil
 	}
 	c := &converter{sub: s, dropKeys: s.Format.OfSNS() && t.Groups.FIFO && !q.Attributes.Groups.FIFO}
+	c.dropID = !t.Groups.FIFO && s.Protocol == api.ProtocolQueue && q.Attributes.Dedup.Window == 0
 	c.ownID = s.Format.OfSNS()
 	if s.Format != api.FormatSNS {
 		return c

@@ -39,6 +39,7 @@ func (c *call) getTopicAttributes(ctx context.Context) error {
 	c.unix("createTime", topic.Created)
 	c.unix("lastModifyTime", topic.Modified)
 	c.writeSettings(rest)
+	c.flagIfSet("usesIdempotencyKey", topic.UsesIdempotencyKey())
 	c.sitePolicy(topic.Site)
 	c.historyStatus(topic, history)
 	if aws != nil {

@@ -29,7 +29,14 @@ func (c *call) publish(read func() ([][]byte, error), answer func(*api.Reply) er
 	if err != nil {
 		return err
 	}
-	return c.start(topic, &api.Publish{Bodies: bodies, Attributes: attributes, Publication: publication}, answer)
+	allowUnmatched, err := c.boolean("allowUnmatched")
+	if err != nil {
+		return err
+	}
+	return c.start(topic, &api.Publish{
+		Bodies: bodies, Attributes: attributes, Publication: publication,
+		ReportUnmatched: allowUnmatched != nil && *allowUnmatched,
+	}, answer)
 }
 
 var errDelayedPublish = api.ErrUnsupported("a published message cannot have delaySeconds; " +

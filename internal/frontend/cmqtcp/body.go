@@ -317,6 +317,8 @@ type publishView struct {
 	key      []byte // routing_key
 	hasKey   bool
 	lists    frontend.FieldLists
+
+	allowUnmatched bool
 }
 
 func (v *publishView) merge(b []byte) error {
@@ -334,6 +336,8 @@ func (v *publishView) merge(b []byte) error {
 			v.tags = appendBounded(v.tags, f.data)
 		case f.isData(4):
 			v.key, v.hasKey = f.data, true
+		case f.isInt(fieldAllowUnmatched):
+			v.allowUnmatched = f.int != 0
 		default:
 			mergeField(&v.lists, &f)
 		}

@@ -62,6 +62,8 @@ const (
 	fieldWide             = 10012
 
 	fieldSession = 10000 // within the body of a send
+
+	fieldAllowUnmatched = 10110 // within the body of a publish
 	// Within the body of a send or publish: the first of frontend.FieldLists, which have consecutive numbers, and the second number of msgBody.
 	// A client that sends typed or system attributes uses that number, so that a server that would ignore them finds no body.
 	fieldHeaders            = 10001

@@ -29,7 +29,9 @@ func (c *conn) publish(owned bool) {
 	if !c.mayKeepFrame(r, owned) {
 		copyAll(v.bodies)
 	}
-	r.start(&api.Publish{Bodies: v.bodies, Attributes: r.attributes, Publication: publication}, r.sent)
+	r.start(&api.Publish{
+		Bodies: v.bodies, Attributes: r.attributes, Publication: publication, ReportUnmatched: v.allowUnmatched,
+	}, r.sent)
 }
 
 // checkPublish reads and checks the body.

@@ -111,5 +111,5 @@ func (c *call) deduplicates(to frontend.Target) (bool, error) {
 	if t == nil {
 		t, err = b.FindTopic(ctx, to)
 	}
-	return err == nil && t.Groups.FIFO, err
+	return err == nil && t.UsesIdempotencyKey(), err
 }

@@ -114,9 +114,14 @@ func TestIdempotencyKeyDeduplicatesWhereThereIsAWindow(t *testing.T) {
 	r.cmq("CreateQueue", "queueName=copies.fifo", "fifo=true")
 	r.cmq("Subscribe", "topicName=once.fifo", "subscriptionName=all", "protocol=queue", "endpoint=copies.fifo",
 		"notifyContentFormat=SIMPLIFIED")
+	r.cmq("CreateTopic", "topicName=once", "rewindSeconds=60")
+	r.cmq("CreateTopic", "topicName=off", "rewindSeconds=60", "dedupWindowSeconds=0")
+	targets := []string{"/queues/once/messages", "/topics/once.fifo/messages?group=g", "/topics/once/messages"}
 	for _, key := range []string{"evt_1", "with a space", strings.Repeat("k", 200), "id:" + secret} {
 		header := "Idempotency-Key: " + key
-		for _, target := range []string{"/queues/once/messages", "/topics/once.fifo/messages?group=g"} {
+		const off = "/topics/off/messages"
+		require.NotEqual(t, r.post(off, "a", header).MsgID, r.post(off, "a", header).MsgID)
+		for _, target := range targets {
 			first, second := r.post(target, "a", header), r.post(target, "b", header)
 			require.Equal(t, "200", first.outcome(), first.text)
 			require.False(t, first.Duplicate)

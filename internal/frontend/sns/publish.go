@@ -33,6 +33,11 @@ func (in *messageInput) lacksDeduplicationID(t *api.Topic) bool {
 	return t.Groups.FIFO && !t.Groups.DedupByContent && in.DeduplicationID == nil
 }
 
+// hasUnwantedDeduplicationID applies the rule of AWS for standard topics, unless the owner has set a window.
+func (in *messageInput) hasUnwantedDeduplicationID(t *api.Topic) bool {
+	return in.DeduplicationID != nil && !t.AsksForDedupIDs()
+}
+
 // checkForm does the checks whose failure refuses a whole batch. It does not parse a message that checkValues refuses for its size.
 func (in *messageInput) checkForm(t *api.Topic) error {
 	if in.size() > t.MaxMsgSize {
@@ -68,8 +73,9 @@ func (in *messageInput) checkValues(t *api.Topic) error {
 		return invalid("Message", "The message must be UTF-8 text.")
 	case in.Subject != nil && !api.ValidSubject(*in.Subject):
 		return invalid("Subject", "A subject must have 1 to %d characters, and no line breaks or other control characters.", api.MaxSubject)
-	case in.DeduplicationID != nil && !t.Groups.FIFO:
-		return invalid("MessageDeduplicationId", "Only a message for a FIFO topic can have a MessageDeduplicationId.")
+	case in.hasUnwantedDeduplicationID(t):
+		return invalid("MessageDeduplicationId", "Only a message for a FIFO topic can have a MessageDeduplicationId. "+
+			"To allow it in this topic, run: cmq topic set %s --dedup-window 5m", t.Name)
 	}
 	return cmp.Or(checkKey("MessageGroupId", in.GroupID), checkKey("MessageDeduplicationId", in.DeduplicationID))
 }
@@ -114,7 +120,9 @@ func (c call) topicForMessages(parameter, arn string, messages ...*messageInput)
 		return nil, err
 	}
 	t.Topic = c.Backend().KnownTopic(t.target)
-	refused := func(m *messageInput) bool { return m.lacksDeduplicationID(t.Topic) || m.size() > t.MaxMsgSize }
+	refused := func(m *messageInput) bool {
+		return m.lacksDeduplicationID(t.Topic) || m.hasUnwantedDeduplicationID(t.Topic) || m.size() > t.MaxMsgSize
+	}
 	if c.hasName(t, t.Topic) && !slices.ContainsFunc(messages, refused) {
 		return t, nil
 	}

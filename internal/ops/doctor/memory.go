@@ -51,7 +51,7 @@ func memoryAdvice(u adminapi.MemoryUser) string {
 	}
 	switch {
 	case u.Mostly == api.MemoryOfDedupIDs.String() && u.Topic:
-		return fmt.Sprintf("Publish more slowly to topic %s, so that fewer deduplication ids are kept, or give the node more memory.", name)
+		return fmt.Sprintf("Shorten the deduplication window of topic %s, or give the node more memory.", name)
 	case u.Mostly == api.MemoryOfDedupIDs.String():
 		return fmt.Sprintf("Shorten the deduplication window of queue %s, or give the node more memory. Consuming frees no ids.", name)
 	case u.Topic:

@@ -123,6 +123,8 @@ type Op struct {
 	AllowUnmatched bool     `json:"allow_unmatched,omitempty"` // of a Publish: its messages need no matching subscription
 	Sequences      []uint64 `json:"sequences,omitempty"`       // of a Publish to a FIFO topic: the sequence number for each of the IDs
 
+	ReportUnmatched bool `json:"report_unmatched,omitempty"` // of a Publish: the IDs of unmatched messages are 0
+
 	Attempt        int           `json:"try,omitempty"`   // of a Deliver: the attempt number that the endpoint was given
 	RetryAfter     time.Duration `json:"after,omitempty"` // of a Deliver: the pause that the endpoint asked for
 	AnswerReceived time.Duration `json:"heard,omitempty"` // of a Deliver: when the pushing node got the answer; 0 means never

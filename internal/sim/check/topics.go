@@ -12,12 +12,13 @@ import (
 // all rules of queues apply: no message is lost, none arrives that does not match, and none arrives twice. The same message is in
 // several such queues, so the queue's name is part of the message's key.
 //
-// In addition, a publish must be rejected, with the right error, exactly if it matches no subscription. The deduplication of a FIFO
-// topic is checked as that of each queue (dedup.go).
+// In addition, a publish must be rejected, with the right error, exactly if it matches no subscription.
+// The deduplication of a topic is checked as that of each queue (dedup.go).
 //
 //	P1 a publish that matches a subscription is not rejected
 //	P2 a publish that matches no subscription is rejected, unless it allows unmatched messages
 //	P3 a message of a FIFO topic has one sequence number, which is above those of the messages that were acknowledged before it
+//	P4 a publish that reports unmatched messages gives the id 0 to exactly those
 
 // scope returns the queue's part of a message key: the name of a queue to which a subscription delivers, and "" for other queues.
 func (c *checker) scope(queue string) string {
@@ -112,6 +113,24 @@ func (c *checker) checkPublishes() {
 	for _, op := range c.h.Ops {
 		if op.Kind == Publish && op.Outcome != Info {
 			c.checkPublish(op)
+		}
+		if op.ReportUnmatched && op.Outcome == OK {
+			c.checkReportedUnmatched(op)
+		}
+	}
+}
+
+// checkReportedUnmatched checks P4.
+func (c *checker) checkReportedUnmatched(op *Op) {
+	for i, id := range op.IDs {
+		wanted, mayBeWanted := false, false
+		for _, s := range c.subscriptions[op.Queue] {
+			wanted = wanted || (s.matches(op, i) && s.existedThroughout(op))
+			mayBeWanted = mayBeWanted || (s.matches(op, i) && s.mayHaveExisted(op))
+		}
+		if (id == 0 && wanted) || (id != 0 && !mayBeWanted) {
+			c.violation("P4", "%s: message %d of publish %d got the id %d; a subscription wanted it: %t",
+				op.Queue, i, op.ID, id, wanted)
 		}
 	}
 }

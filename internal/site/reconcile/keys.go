@@ -45,7 +45,8 @@ type keyedEntry struct {
 
 // isRepeatedBy reports whether a message with these keys, which was sent at that time, is a repetition of the entry's send.
 func (l *keyedEntry) isRepeatedBy(keys api.MessageKeys, sent time.Time, policy api.DedupPolicy) bool {
-	return keys.DedupID == l.DedupID && (keys.GroupID == l.GroupID || !policy.PerGroup) && sent.Sub(l.Sent).Abs() < l.window
+	sameID := keys.DedupID == l.DedupID && keys.DedupScope == l.DedupScope
+	return sameID && (keys.GroupID == l.GroupID || !policy.PerGroup) && sent.Sub(l.Sent).Abs() < l.window
 }
 
 // isOlderThan reports whether m must follow the entry's message in its group. A restored message has a new send time, but keeps its id.

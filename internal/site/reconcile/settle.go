@@ -326,7 +326,8 @@ func (s Settler) restore(ctx context.Context, number uint64, run []*Entry) error
 	number += uint64(place.FirstBlock) * transfersPerBlock
 	remembers := make(map[api.MsgID]bool)
 	for _, l := range run {
-		remembers[l.ID] = s.Now.Sub(l.Sent) < l.dedupWindow(&place)
+		// The id of a published message belongs to its topic, and must not suppress a send to a subscribed queue.
+		remembers[l.ID] = place.DedupShard == 0 && s.Now.Sub(l.Sent) < l.dedupWindow(&place)
 	}
 	err = errNoDestination
 	for _, dest := range place.Destinations {

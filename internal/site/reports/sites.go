@@ -81,9 +81,8 @@ func (s sites) inTopic(t *api.Topic, shard api.ShardID) reconcile.Resource {
 	p := reconcile.Resource{
 		Account: t.Owner, Topic: t.Name, Destinations: []api.ShardID{shard}, FirstBlock: s.node.FirstBlock,
 	}
-	if t.Groups.FIFO {
-		p.Dedup, p.DedupShard = api.DedupPolicy{Window: api.TopicDedupWindow, PerGroup: t.Groups.DedupPerGroup}, t.ID.DedupShard()
-	}
+	p.Dedup = api.DedupPolicy{Window: t.DedupWindow(), PerGroup: t.Groups.DedupPerGroup}
+	p.DedupShard = t.ID.DedupShard()
 	return p
 }
 

@@ -65,7 +65,8 @@ var families = []family{
 		samples: map[string][]string{
 			"maxMsgSize": {"maxMsgSize=1024"}, "msgRetentionSeconds": {"msgRetentionSeconds=600"},
 			"rewindSeconds": {"rewindSeconds=600"}, "sitePolicy": {"sitePolicy=sync"}, "tags": {`tags={"a":"b"}`},
-			"awsAttributes": {`awsAttributes={"DisplayName":"news"}`},
+			"awsAttributes":      {`awsAttributes={"DisplayName":"news"}`},
+			"dedupWindowSeconds": {"dedupWindowSeconds=1", "dedupWindowSeconds=0"},
 		},
 	},
 	{

@@ -146,6 +146,7 @@ func (w *world) observeSubscription(settings params) (string, error) {
 	if own["protocol"] != "queue" {
 		r.noteCounts("queue") // it may be the dead-letter queue
 	}
+	r.repeatPublish(topic)
 	return r.seen.String(), nil
 }
 
@@ -197,6 +198,19 @@ func (r *trial) fail(topic *client.Topic, e *endpoint) {
 	at, err := topic.Subscription(r.ctx, "s")
 	if assert.NoError(r.t, err) {
 		r.note("waiting", at.MsgCount)
+	}
+}
+
+// repeatPublish publishes a message with a deduplication id twice, two seconds apart.
+func (r *trial) repeatPublish(topic *client.Topic) {
+	o := client.PublishOptions{
+		Tags: []string{"even"}, RoutingKey: "even", Headers: map[string]string{"n": "even"},
+		GroupID: "g", DedupID: "repeated",
+	}
+	for range 2 {
+		result, err := topic.PublishMessages(r.ctx, []client.Content{{Body: "repeated"}}, o)
+		r.note("repeated", outcome(err), result.Duplicates)
+		cluster.Elapse(2 * time.Second)
 	}
 }
 

@@ -34,6 +34,7 @@ var applications = map[string]func(*app){
 	"new-secret": (*app).newSecret, "give-up-backlog": (*app).giveUpBacklog, "replay": (*app).replay,
 	"uneven-backlogs": (*app).unevenBacklogs, "held-replays": (*app).heldReplays,
 	"long-pauses": (*app).longPauses, "late-failure": (*app).lateFailure,
+	"outbox": (*app).outbox,
 }
 
 func applicationNames() []string { return slices.Sorted(maps.Keys(applications)) }

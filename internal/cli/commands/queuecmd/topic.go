@@ -46,6 +46,7 @@ func topicCreate(a *app.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			printNotices(a, notice.LowRateOfTopic(args[0], values.DedupWindow))
 			return a.Show(viewOfTopic(client.TopicInfo{ID: id, Name: args[0]}), nil, [][]string{{"created", args[0], id}})
 		})
 	}
@@ -106,7 +107,7 @@ func topicSet(a *app.App) *cobra.Command {
 			if err := t.SetAttributes(ctx, settings); err != nil {
 				return err
 			}
-			printNotices(a, notices)
+			printNotices(a, append(notices, notice.LowRateOfTopic(args[0], settings.DedupWindow)...))
 			if settings.MaxMsgSize > 0 {
 				warnAboutSmallQueues(ctx, a, c, t, settings.MaxMsgSize)
 			}

@@ -1344,6 +1344,7 @@ type PublishMsg struct {
 	MsgAttributes         []string               `protobuf:"bytes,10005,rep,name=msg_attributes,json=msgAttributes" json:"msg_attributes,omitempty"`
 	MsgSystemAttributes   []string               `protobuf:"bytes,10006,rep,name=msg_system_attributes,json=msgSystemAttributes" json:"msg_system_attributes,omitempty"`
 	MsgBodyWithAttributes []byte                 `protobuf:"bytes,10100,opt,name=msg_body_with_attributes,json=msgBodyWithAttributes" json:"msg_body_with_attributes,omitempty"`
+	AllowUnmatched        *bool                  `protobuf:"varint,10110,opt,name=allow_unmatched,json=allowUnmatched" json:"allow_unmatched,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1455,6 +1456,13 @@ func (x *PublishMsg) GetMsgBodyWithAttributes() []byte {
 	return nil
 }
 
+func (x *PublishMsg) GetAllowUnmatched() bool {
+	if x != nil && x.AllowUnmatched != nil {
+		return *x.AllowUnmatched
+	}
+	return false
+}
+
 type BatchPublishMsg struct {
 	state                 protoimpl.MessageState `protogen:"open.v1"`
 	TopicName             *string                `protobuf:"bytes,1,req,name=topic_name,json=topicName" json:"topic_name,omitempty"`
@@ -1468,6 +1476,7 @@ type BatchPublishMsg struct {
 	MsgAttributes         []string               `protobuf:"bytes,10005,rep,name=msg_attributes,json=msgAttributes" json:"msg_attributes,omitempty"`
 	MsgSystemAttributes   []string               `protobuf:"bytes,10006,rep,name=msg_system_attributes,json=msgSystemAttributes" json:"msg_system_attributes,omitempty"`
 	MsgBodyWithAttributes [][]byte               `protobuf:"bytes,10100,rep,name=msg_body_with_attributes,json=msgBodyWithAttributes" json:"msg_body_with_attributes,omitempty"`
+	AllowUnmatched        *bool                  `protobuf:"varint,10110,opt,name=allow_unmatched,json=allowUnmatched" json:"allow_unmatched,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1577,6 +1586,13 @@ func (x *BatchPublishMsg) GetMsgBodyWithAttributes() [][]byte {
 		return x.MsgBodyWithAttributes
 	}
 	return nil
+}
+
+func (x *BatchPublishMsg) GetAllowUnmatched() bool {
+	if x != nil && x.AllowUnmatched != nil {
+		return *x.AllowUnmatched
+	}
+	return false
 }
 
 type TransactionConfirm struct {
@@ -2338,7 +2354,7 @@ const file_cmq_proto_rawDesc = "" +
 	"\x06reason\x18\x99N \x01(\tR\x06reason\x12 \n" +
 	"\vreason_args\x18\x9aN \x03(\tR\n" +
 	"reasonArgs\x12%\n" +
-	"\x0eretry_after_ms\x18\x9bN \x01(\rR\fretryAfterMs\"\x8e\x03\n" +
+	"\x0eretry_after_ms\x18\x9bN \x01(\rR\fretryAfterMs\"\xb8\x03\n" +
 	"\n" +
 	"PublishMsg\x12\x1d\n" +
 	"\n" +
@@ -2354,7 +2370,8 @@ const file_cmq_proto_rawDesc = "" +
 	"\bpriority\x18\x94N \x03(\tR\bpriority\x12&\n" +
 	"\x0emsg_attributes\x18\x95N \x03(\tR\rmsgAttributes\x123\n" +
 	"\x15msg_system_attributes\x18\x96N \x03(\tR\x13msgSystemAttributes\x128\n" +
-	"\x18msg_body_with_attributes\x18\xf4N \x01(\fR\x15msgBodyWithAttributes\"\x93\x03\n" +
+	"\x18msg_body_with_attributes\x18\xf4N \x01(\fR\x15msgBodyWithAttributes\x12(\n" +
+	"\x0fallow_unmatched\x18\xfeN \x01(\bR\x0eallowUnmatched\"\xbd\x03\n" +
 	"\x0fBatchPublishMsg\x12\x1d\n" +
 	"\n" +
 	"topic_name\x18\x01 \x02(\tR\ttopicName\x12\x18\n" +
@@ -2369,7 +2386,8 @@ const file_cmq_proto_rawDesc = "" +
 	"\bpriority\x18\x94N \x03(\tR\bpriority\x12&\n" +
 	"\x0emsg_attributes\x18\x95N \x03(\tR\rmsgAttributes\x123\n" +
 	"\x15msg_system_attributes\x18\x96N \x03(\tR\x13msgSystemAttributes\x128\n" +
-	"\x18msg_body_with_attributes\x18\xf4N \x03(\fR\x15msgBodyWithAttributes\"h\n" +
+	"\x18msg_body_with_attributes\x18\xf4N \x03(\fR\x15msgBodyWithAttributes\x12(\n" +
+	"\x0fallow_unmatched\x18\xfeN \x01(\bR\x0eallowUnmatched\"h\n" +
 	"\x12TransactionConfirm\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x123\n" +

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -8,7 +9,8 @@ import (
 	"github.com/opencmq/cmq/internal/core/queue"
 )
 
-// A FIFO topic keeps its deduplication ids and its last sequence number in a deduplication shard, which the first publish creates.
+// A topic keeps its deduplication ids in a deduplication shard, which the first publish with an id creates. A FIFO
+// topic also keeps its last sequence number there.
 // That shard has the form of an inactive subscription. So it never gets a message, and snapshots, relocations, mirrors and backups
 // carry it like every other member of the topic's placement unit.
 
@@ -26,17 +28,22 @@ func (b *Broker) hasSubscriptions(topic api.ShardID) bool {
 	})
 }
 
-func dedupAttributes(perGroup bool) api.ShardAttributes {
-	return api.ShardAttributes{MsgRetention: api.TopicDedupWindow, Dedup: api.DedupPolicy{Window: api.TopicDedupWindow, PerGroup: perGroup}}
+// dedupAttributes returns the attributes that the deduplication shard needs for a publish. The metadata does not list
+// that shard, so each publish brings the topic's settings.
+func dedupAttributes(c *api.Publish) api.ShardAttributes {
+	policy := api.DedupPolicy{Window: cmp.Or(c.DedupWindow, api.TopicDedupWindow), PerGroup: c.DedupPerGroup}
+	return api.ShardAttributes{MsgRetention: api.TopicDedupWindow, Dedup: policy}
 }
 
 // newDedupShard returns the initial state of a topic's deduplication shard.
 func (b *Broker) newDedupShard(topic api.ShardID) *shard {
-	c := &api.OpenShard{Version: 1, Attributes: dedupAttributes(false), Subscriber: &api.Subscriber{Topic: topic, Inactive: true}}
+	inactive := &api.Subscriber{Topic: topic, Inactive: true}
+	c := &api.OpenShard{Version: 1, Attributes: dedupAttributes(new(api.Publish)), Subscriber: inactive}
 	return b.newShard(dedupShardOf(topic), c, b.ownershipOf(topic))
 }
 
-// matchWithoutDuplicates is match for a FIFO topic. It remembers the deduplication ids of the new messages, and sets r.Stored.
+// matchWithoutDuplicates is match for a publish that deduplicates. It remembers the deduplication ids of the new
+// messages, and sets r.Stored.
 func (b *Broker) matchWithoutDuplicates(op *command.Op, c *api.Publish, r *Result, out *Output) (err *api.Error) {
 	id := dedupShardOf(op.Shard)
 	s := b.shards[id]
@@ -45,12 +52,17 @@ func (b *Broker) matchWithoutDuplicates(op *command.Op, c *api.Publish, r *Resul
 		b.clearTombstone(id)
 		b.insert(id, s)
 	}
+	// This precedes touch, which would drop the ids that are older than a window that has been raised since.
+	if wanted := dedupAttributes(c); s.Attributes().Dedup != wanted.Dedup {
+		b.saveForSnapshot(id, s)
+		s.Adjust(wanted)
+	}
 	b.touch(id, s, out, func() {
-		if s.Attributes().Dedup.PerGroup != c.DedupPerGroup {
-			s.Adjust(dedupAttributes(c.DedupPerGroup))
-		}
 		duplicate := s.Duplicates(op.Keys)
 		err = b.match(op, c, duplicate)
+		if b.offered > 0 && b.lacksSubscriptions(op.Shard, c) {
+			err = api.ErrNoSubscription
+		}
 		if err == nil {
 			err = s.AdmitSend(op.Keys, op.N, false)
 		}
@@ -70,11 +82,28 @@ func (b *Broker) recordPublished(s *queue.Shard, op *command.Op, c *api.Publish,
 			r.Duplicates++
 		} else {
 			stored = Stored{ID: b.idOf(op.First + uint16(i)), Seq: c.Attributes[i].Sequence(), Time: b.TimeOf(op.Shard, b.time)}
-			s.RecordPublished(keys, stored)
+			if !forgetsDiscarded(c) || !b.isDiscarded(op.First+uint16(i)) {
+				s.RecordPublished(keys, stored)
+			}
 		}
 		out.stored = append(out.stored, stored)
 	}
 	r.Stored = out.stored[at:len(out.stored):len(out.stored)]
+}
+
+// forgetsDiscarded reports whether a message that is not kept leaves its deduplication id unused, so that it can be
+// published again after a filter was corrected. Otherwise the rule of SNS for FIFO topics applies.
+func forgetsDiscarded(c *api.Publish) bool { return !c.FIFO || c.ReportUnmatched }
+
+// passOnDedupID makes the next message with the deduplication id of message i an original, because i is not kept.
+func passOnDedupID(keys []api.KeyHashes, perGroup bool, duplicate []bool, i int) {
+	for next := i + 1; next < len(duplicate); next++ {
+		inScope := !perGroup || keys[next].Group.Hash() == keys[i].Group.Hash()
+		if duplicate[next] && inScope && keys[next].Dedup == keys[i].Dedup {
+			duplicate[next] = false
+			return
+		}
+	}
 }
 
 // LastSequence returns a number that is at least every sequence number that a FIFO topic has given to a message. After a forced
