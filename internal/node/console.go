@@ -1,10 +1,13 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"net/http"
 
 	"github.com/opencmq/cmq/internal/admin/console"
+	"github.com/opencmq/cmq/internal/admin/console/formstore"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
@@ -19,10 +22,26 @@ func (n *Node) newConsole(backend *frontend.Backend) http.Handler {
 		Admin: http.HandlerFunc(n.serveAdminInProcess), SessionKeys: n.sessionKeys, Hosts: n.opt.HostAliases, Logger: n.log,
 		Protocols: n.push.Protocols(), Endpoint: n.push.CheckEndpoint, Clock: n.clock,
 		Roles: n.roles, AnyKey: n.opt.substituteKey(), DevKey: n.opt.Key.ID, DevOperator: n.devOperator,
-		IdleTimeout: n.opt.ConsoleIdle, NoKeySignIn: n.opt.NoKeySignIn,
+		IdleTimeout: n.opt.ConsoleIdle, NoKeySignIn: n.opt.NoKeySignIn, Forms: n.forms,
 		PublicURL: n.opt.PublicURL, AWSNumber: func(account string) string { return n.awsServer.AWSNumber(account) },
 	})
 	return n.console
+}
+
+// newFormStore creates the store with which the consoles of all nodes let a form act only once.
+func (n *Node) newFormStore() *formstore.Store {
+	return formstore.New(formstore.Cluster{
+		Self: n.opt.ID, Clock: n.clock,
+		Nodes: func() (ids []api.NodeID) {
+			for _, node := range n.meta.Table().Nodes() {
+				ids = append(ids, node.ID)
+			}
+			return ids
+		},
+		Call: func(ctx context.Context, to api.NodeID, request []byte) ([]byte, error) {
+			return n.network.Call(ctx, to, request)
+		},
+	})
 }
 
 // sessionKeys returns the keys that sign console sessions. They are the same on all nodes.

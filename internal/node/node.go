@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/admin/console"
+	"github.com/opencmq/cmq/internal/admin/console/formstore"
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -131,6 +132,7 @@ type Node struct {
 	awsServer      *awscall.Server
 	tcpServer      *cmqtcp.Server
 	console        *console.Console // nil if the console is disabled
+	forms          *formstore.Store // also without a console, because other nodes keep records here
 	devOperator    *api.AccessKey   // see newConsoleOperator; nil on a production node
 	servers        []server
 	admin          atomic.Pointer[adminserver.Server] // nil until the front ends have started
@@ -145,6 +147,7 @@ func Start(opt Options) (*Node, error) {
 		refusals: frontend.NewRefusals(opt.Clock),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.forms = n.newFormStore()
 	n.slow = slow.NewRecorder(opt.SlowRequest, n.clock.Now, n.log)
 	n.disk = diskspace.New(diskspace.Config{
 		FS: opt.FS, DataDir: opt.DataDir, Watermarks: opt.Storage.watermarks(), MonitorInterval: opt.Monitor.Interval, Clock: n.clock, Logger: n.log,

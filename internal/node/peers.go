@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/opencmq/cmq/internal/admin/console/formstore"
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cluster/clockcheck"
@@ -70,6 +71,9 @@ func (p peerHandler) Call(from api.NodeID, payload []byte, expires time.Time, re
 		return inBackground(p.n.settings.HandleRequest)
 	case payload[0] == service.AttemptsRequestTag:
 		return inBackground(p.n.push.ServeAttempts)
+	case payload[0] == formstore.RequestTag: // not in the background, so that a release cannot overtake its claim
+		reply(p.n.forms.Serve(payload[1:]))
+		return api.Answered{}
 	case payload[0] == quota.ReportTag:
 		return p.n.quotas.ReceiveReport(from, payload[1:], reply)
 	}

@@ -133,7 +133,7 @@ var validInput = []struct {
 	{`^access/policy\?`, []string{"document",
 		`{"version":"2.0","statement":[{"effect":"deny","action":"cmqqueue:*","resource":"*"}]}`}},
 	{`^access/quotas:`, []string{"queues", "77"}},
-	{`^access/shares:.*do=share`, []string{"name", "spare", "with", "partner"}},
+	{`^access/shares:.*do=share`, []string{"name", "spare"}},
 	{`^access/trust:`, []string{"user", "anna", "fromAccount", "partner"}},
 	{`^access/explain:|^why:`, []string{"resource", "q"}},
 	{`^alarms/rule`, []string{"threshold", "77"}},
@@ -223,6 +223,9 @@ func (s *furnished) load(which consoleForm) *htmlForm {
 			f = f.fill(row.pairs...)
 		}
 	}
+	if f.button().value == "share" {
+		f = f.fill("with", regexp.MustCompile(`value="(\d+)">partner<`).FindStringSubmatch(s.page(which.page))[1])
+	}
 	if f.values().Has("confirm") { // the page itself is a confirmation
 		f = s.confirmationIn(f, s.page(which.page))
 	}
@@ -247,14 +250,4 @@ func eachForm(t *testing.T, test func(t *testing.T, s *furnished, f *htmlForm)) 
 			})
 		}
 	}
-}
-
-func TestEveryFormAcceptsValidInput(t *testing.T) {
-	t.Parallel()
-	eachForm(t, func(t *testing.T, s *furnished, f *htmlForm) {
-		page := s.pressAccepted(f)
-		if confirmation := s.confirmationIn(f, page); confirmation != nil && !f.values().Has("confirm") {
-			require.NotContains(t, s.pressAccepted(confirmation), `name="confirm"`)
-		}
-	})
 }

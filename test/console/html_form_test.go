@@ -30,8 +30,8 @@ type control struct {
 	kind        string // the type of an input, or "textarea", "select" or "button"
 	name, value string
 	label       string // of a button
-	placeholder string
-	checked     bool // of a checkbox or radio button
+	placeholder string // an example of input; empty if the placeholder is the field's label
+	checked     bool   // of a checkbox or radio button
 }
 
 var (
@@ -90,6 +90,9 @@ func (s *testConsole) formsIn(at, page string) (forms []*htmlForm) {
 
 func newControl(element string, a map[string]string, content string) control {
 	c := control{kind: element, name: a["name"], value: a["value"], placeholder: a["placeholder"]}
+	if c.placeholder == a["aria-label"] {
+		c.placeholder = ""
+	}
 	switch element {
 	case "input":
 		c.kind = cmp.Or(a["type"], "text")
@@ -220,6 +223,7 @@ func (s *testConsole) confirmationIn(f *htmlForm, page string) *htmlForm {
 		return nil
 	}
 	forms := s.formsIn(f.action, page)
+	forms = slices.DeleteFunc(forms, func(f *htmlForm) bool { return f.button().name == "form-cancel" })
 	require.NotEmpty(s.t, forms, page)
 	if m := textToType.FindStringSubmatch(page); m != nil {
 		return forms[0].fill("confirm", html.UnescapeString(m[1]))

@@ -73,7 +73,7 @@ func TestSubscriptionGetsAnotherURLAndHeaders(t *testing.T) {
 	s.postAccepted("topics", "name", "t")
 	s.postAccepted("topic/t/subscribe", "subscription", "s", "protocol", "http", "endpoint", "https://old.test/",
 		"pushHeaders", "x-key=hunter2")
-	require.Contains(t, s.page(page), "X-Key=***")
+	require.Contains(t, s.page(page), ">X-Key=</textarea>")
 	_, refusal := s.post(page, "newEndpoint", "https://new.test/", "confirm", "")
 	require.Contains(t, refusal, "push-header X-Key")
 	require.Contains(t, s.postRefused(page, "newEndpoint", "https://new.test/"), "push-header X-Key", "in the review")

@@ -55,13 +55,13 @@ func (v *pageRequest) adminAs(key *api.AccessKey) *adminapi.Client {
 		URL: "http://console", Credentials: adminapi.Credentials{ID: key.ID, Key: []byte(key.Secret)},
 		Transport: adminapi.HandlerTransport(func(w http.ResponseWriter, r *http.Request) {
 			r.RemoteAddr = v.r.RemoteAddr // for the audit log
+			if r.Method != http.MethodGet {
+				v.mayHaveChanged.Store(true)
+			}
 			v.config.Admin.ServeHTTP(w, r)
 		}),
-		OnResponse: func(_ string, warnings []string) {
-			if len(warnings) > 0 { // only changes get warnings, so parallel read requests do not race on this field
-				v.oneSiteOnly = true
-			}
-		},
+		// Only changes get warnings, so parallel read requests do not race on the list.
+		OnResponse: func(_ string, warnings []string) { v.warn(warnings...) },
 	}
 }
 

@@ -93,9 +93,11 @@ func (v *pageRequest) alarmHistory() error {
 // changeAlarms applies a change, using the ID from the form if there is one, and redirects to the page next.
 func (v *pageRequest) changeAlarms(change *adminapi.AlarmChange, done, next string) error {
 	change.ID, _ = strconv.ParseUint(v.formValue("id"), 10, 64) // the admin handler rejects 0 if the change needs an ID
-	if _, err := adminapi.ChangeAlarms.Call(v.r.Context(), v.admin(), change); err != nil {
+	result, err := adminapi.ChangeAlarms.Call(v.r.Context(), v.admin(), change)
+	if err != nil {
 		return err
 	}
+	v.warn(result.Warnings...)
 	return v.redirectDone(done, next)
 }
 
@@ -111,7 +113,7 @@ func (v *pageRequest) changeSilence() error {
 	if v.formValue("id") != "" {
 		return v.changeAlarms(&adminapi.AlarmChange{Do: adminapi.Unsilence}, "access", "alarms/silences")
 	}
-	lasts, ok := parseDuration(v.formValue("for"))
+	lasts, ok := parseLifetime(v.formValue("for"))
 	if !ok {
 		return v.localizedError("bad.span")
 	}

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/opencmq/cmq/internal/admin/console/formstore"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -47,6 +48,7 @@ type Config struct {
 	Notes   *frontend.AuditBuffer
 	Admin   http.Handler // the node's admin API
 	Monitor Monitor
+	Forms   *formstore.Store
 
 	Protocols []api.Protocol         // the protocols that subscriptions may use
 	Endpoint  func(url string) error // returns an error for a URL to which the node never delivers messages
@@ -104,7 +106,9 @@ func New(config Config) *Console {
 		}
 	}
 	guarded.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c.newPageRequest(w, r).showFailure(http.StatusForbidden, "error.forged", nil)
+		v := c.newPageRequest(w, r)
+		v.parsed = true // the input of another site must not become a draft
+		v.showFailure(http.StatusForbidden, "error.forged", nil)
 	}))
 	c.handler = http.StripPrefix(strings.TrimSuffix(config.Path, "/"), guarded.Handler(c.routes()))
 	return c

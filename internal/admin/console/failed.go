@@ -35,6 +35,8 @@ func (v *pageRequest) failedFilter() (look api.Peek, flags string, err error) {
 // failedMessages shows the failed messages of a subscription in the way in which a queue shows its dead letters.
 func (v *pageRequest) failedMessages(t *topicHead) error {
 	name, held := t.SubscriptionPath(), &heldDeadLetters{Filter: v.filterValues(), Failed: true}
+	v.r.Form.Del("selection") // after a refused form, the list still has all messages
+	v.r.Form.Del("message")
 	look, flags, badFilter := v.failedFilter()
 	from, badPosition := v.position()
 	v.Commands = []string{t.command("failed-messages") + flags, t.command("peek") + flags + " --state failed --tail"}

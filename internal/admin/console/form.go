@@ -15,9 +15,10 @@ type field struct {
 	Name, Label, Hint string
 	Flag              string // the equivalent command-line flag; empty if there is none
 	Options           []option
-	Lines             bool // the value has several lines
-	Wide              bool // the value needs the whole width
-	Secret            bool
+	Lines             bool                  // the value has several lines
+	Wide              bool                  // the value needs the whole width
+	Secret            bool                  // the field is always empty, which keeps the value; a checkbox removes it
+	Masked            bool                  // Now hides a credential; the field is empty, which keeps the value
 	Hide              func(string) string   // hides the secrets within a value; may be nil
 	Entries           bool                  // the value has tags or attributes, which Each compares with the current ones
 	Duration          bool                  // the value may be a duration, which the form shows with the unit of the user's language
@@ -43,7 +44,7 @@ func (f *field) changed() bool { return f.Value != f.Now }
 // Conflicts reports whether the user has edited a setting that was also changed after the form was opened.
 func (f *field) Conflicts() bool { return f.changed() && f.Was != f.Now }
 
-// secretMask is displayed in place of a secret that is set.
+// secretMask is displayed in place of a secret that is set. It is never the value of a field.
 const secretMask = "********"
 
 // Shown formats a value of the field for display.
@@ -101,12 +102,36 @@ func (v *pageRequest) form(groups ...group) *form {
 		if item.Duration {
 			typed = standardDuration(typed)
 		}
-		if v.r.PostForm.Has(item.Name) && typed != was {
+		switch {
+		case item.Secret:
+			f.readSecret(item)
+		case item.Masked && typed == "":
+		case v.r.PostForm.Has(item.Name) && typed != was:
 			item.Was, item.Value = was, typed
 			f.check(item.Name, item.Options == nil || slices.ContainsFunc(item.Options, func(o option) bool { return o.Value == typed }))
 		}
 	}
 	return f
+}
+
+// readSecret takes a secret from the input of the form itself, because a confirmation carries it only sealed.
+func (f *form) readSecret(item *field) {
+	typed := normalizeText(f.v.typed.Get(item.Name))
+	removes := f.v.typed.Get("remove."+item.Name) != ""
+	if typed != "" && removes && f.err == nil {
+		f.err = f.v.localizedError("bad.secretAndRemove", item.Label)
+	}
+	if typed != "" || removes {
+		item.Value = typed
+	}
+}
+
+// Input returns the text that the field holds.
+func (f *field) Input() string {
+	if f.Secret || (f.Masked && !f.changed()) {
+		return ""
+	}
+	return f.Value
 }
 
 // Edited reports whether the request changes any setting in the form's groups.
@@ -218,8 +243,13 @@ func (f *form) review(of, command string, save func() error) error {
 		if item.Conflicts() {
 			v.r.PostForm.Del("confirm")
 		}
-		v.r.PostForm.Set(item.Name, item.Value)
-		v.r.PostForm.Set("was."+item.Name, item.Now)
+		switch {
+		case item.Secret || (item.Masked && !item.changed()):
+			v.r.PostForm.Del(item.Name)
+		default:
+			v.r.PostForm.Set(item.Name, item.Value)
+			v.r.PostForm.Set("was."+item.Name, item.Now)
+		}
 	}
 	if len(c.Changes) == 0 {
 		return v.localizedError("form.unchanged")

@@ -67,6 +67,27 @@ func parseDuration(text string) (time.Duration, bool) {
 	return d, err == nil && d >= 0 && d%time.Second == 0
 }
 
+// parseLifetime is parseDuration for how long something stays valid. It requires a unit, because nobody who enters 90
+// means seconds.
+func parseLifetime(text string) (time.Duration, bool) {
+	d, ok := parseDuration(text)
+	return d, ok && strings.Trim(text, "0123456789") != ""
+}
+
+// standardTime converts a time such as 2027-01-05 21:35 to RFC 3339, and returns any other text unchanged. A time
+// without a zone is in UTC, as on pages without JavaScript. static/time.js adds the zone in which it shows times.
+func standardTime(text string) string {
+	spaced := strings.Replace(strings.TrimSuffix(text, " UTC"), "T", " ", 1)
+	for _, layout := range []string{time.DateOnly, "2006-01-02 15:04", time.DateTime} {
+		for _, zone := range []string{"", "Z07:00", " Z07:00"} {
+			if at, err := time.Parse(layout+zone, spaced); err == nil {
+				return at.Format(time.RFC3339Nano)
+			}
+		}
+	}
+	return text
+}
+
 // splitCommas splits a comma-separated list, trims the items and drops empty items.
 func splitCommas(text string) (list [][]byte) {
 	for word := range strings.SplitSeq(text, ",") {
@@ -139,28 +160,42 @@ func normalizeText(text string) string {
 // link cannot add fields to the form that the user submits.
 var viewParameters = []string{"account", "policy", "rule", "first", "position", "view", "range", "sort", "page", "busy", "undecided"}
 
-// readForm parses the request. If that fails, it renders an error page and returns false. Uploads stay in memory, because the memory
-// limit equals the limit on the request body.
+// readForm parses the request. If that fails, it renders an error page and returns false.
 func (v *pageRequest) readForm() bool {
-	limit := int64(v.config.Limits.RequestBytes)
+	err := v.parseForm()
+	if err != nil {
+		limit := formatBytes(int64(v.config.Limits.RequestBytes))
+		v.showFailure(http.StatusBadRequest, "error.form", v.localizedError("error.formLimit", err, limit))
+	}
+	return err == nil
+}
+
+// parseForm parses the request, unless it has done so. Uploads stay in memory, because the memory limit equals the
+// limit on the request body.
+func (v *pageRequest) parseForm() error {
+	if v.parsed {
+		return v.parseErr
+	}
+	v.parsed = true
 	err := v.r.ParseForm()
 	if err == nil {
-		err = v.r.ParseMultipartForm(limit)
+		err = v.r.ParseMultipartForm(int64(v.config.Limits.RequestBytes))
 	}
-	if err == nil || errors.Is(err, http.ErrNotMultipart) {
-		if v.r.Method == http.MethodPost {
-			maps.DeleteFunc(v.r.Form, func(name string, _ []string) bool { return !slices.Contains(viewParameters, name) })
-			maps.Copy(v.r.Form, v.r.PostForm)
-		}
-		for _, name := range durationParameters {
-			if v.r.Form.Has(name) {
-				v.r.Form.Set(name, standardDuration(v.formValue(name)))
-			}
-		}
-		return true
+	if err != nil && !errors.Is(err, http.ErrNotMultipart) {
+		v.parseErr = err
+		return err
 	}
-	v.showFailure(http.StatusBadRequest, "error.form", v.localizedError("error.formLimit", err, formatBytes(limit)))
-	return false
+	if v.r.Method == http.MethodPost {
+		v.takeOwnFields()
+		maps.DeleteFunc(v.r.Form, func(name string, _ []string) bool { return !slices.Contains(viewParameters, name) })
+		maps.Copy(v.r.Form, v.r.PostForm)
+	}
+	for _, name := range durationParameters {
+		if v.r.Form.Has(name) {
+			v.r.Form.Set(name, standardTime(standardDuration(v.formValue(name))))
+		}
+	}
+	return nil
 }
 
 // errorOf converts a possibly nil *api.Error to an error, avoiding a non-nil interface that holds a nil pointer.

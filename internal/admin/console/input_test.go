@@ -45,3 +45,18 @@ func TestThresholdsTakeTheUnitsOfTheirMetric(t *testing.T) {
 		assert.True(t, ok && got == 0.5, m)
 	}
 }
+
+func TestTimesAreAcceptedAsPeopleWriteThem(t *testing.T) {
+	for typed, want := range map[string]string{
+		"2027-01-05 21:35":          "2027-01-05T21:35:00Z",
+		"2027-01-05 21:35:07.5 UTC": "2027-01-05T21:35:07.5Z",
+		"2027-01-05T21:35":          "2027-01-05T21:35:00Z",
+		"2027-01-05 21:35 +08:00":   "2027-01-05T21:35:00+08:00",
+		"2027-01-05T21:35:00-05:00": "2027-01-05T21:35:00-05:00",
+		"2027-01-05":                "2027-01-05T00:00:00Z",
+		"2027-13-05 21:35":          "2027-13-05 21:35",
+		"1h30m":                     "1h30m",
+	} {
+		assert.Equal(t, want, standardTime(typed))
+	}
+}

@@ -291,6 +291,9 @@ func (v *pageRequest) subscriptionMessages(t *topicHead) error {
 		v.redirect(string(link(pagePath(name)+"/failed-messages", "search", v.r.FormValue("search"))))
 		return nil
 	}
+	if !v.Live {
+		v.r.Form.Del("until") // it belongs to the refused form that deletes messages, and not to the list
+	}
 	look, badFilter := v.filter()
 	groupID, badGroup := v.groupFilter()
 	from, err := v.position()

@@ -70,9 +70,11 @@ func (v *pageRequest) changeNode() error {
 			return err
 		}
 	}
-	if _, err := adminapi.ChangeNode.Call(v.r.Context(), v.admin(), &change); err != nil {
+	result, err := adminapi.ChangeNode.Call(v.r.Context(), v.admin(), &change)
+	if err != nil {
 		return err
 	}
+	v.warn(result.Warnings...)
 	if change.Do == "remove" {
 		return v.redirectDone("removed", "cluster")
 	}

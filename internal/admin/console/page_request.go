@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -28,7 +29,6 @@ type pageRequest struct {
 	caller    *frontend.Caller // nil unless the user is signed in with an account's key
 	operator  *api.AccessKey   // nil unless the user is signed in with an operator's key
 
-	oneSiteOnly bool // the admin handler has warned that the other site does not have a change yet
 	wasIdle     bool // the browser has sent a session that Config.IdleTimeout has ended
 	wasStarting bool // see starting
 
@@ -36,6 +36,7 @@ type pageRequest struct {
 
 	firing alarmList // cache for Firing
 
+	submission
 	pageFrame
 }
 
@@ -60,6 +61,7 @@ type pageFrame struct {
 	Commands   []string   // equivalent CLI commands
 	Done       string     // success message for the action just completed
 	Bad        string     // why the requested action failed
+	Warnings   []string   // about the action just completed; see warn
 	Curl       string     // an equivalent API request
 	Live       bool       // the request is a GET, so the page can be reloaded
 	Form       url.Values // the request's parameters, so that a rejected form keeps the user's input
@@ -105,12 +107,16 @@ func (v *pageRequest) setAppearance() {
 // redirect sends the browser to a path relative to the console's root, which also works behind a proxy. A path that could lead
 // outside the console is replaced by the root.
 func (v *pageRequest) redirect(next string) {
+	v.respond(&response{Status: http.StatusSeeOther, Location: v.Up + v.withWarnings(localPath(next))})
+}
+
+// localPath returns next if it is a relative path within the console, and otherwise the root.
+func localPath(next string) string {
 	to, err := url.Parse(next)
 	if err != nil || to.IsAbs() || to.Host != "" || strings.HasPrefix(next, "/") || strings.ContainsAny(next, "\\\r\n") || strings.Contains(to.Path, "..") {
-		next = ""
+		return ""
 	}
-	v.w.Header().Set("Location", v.Up+next) // http.Redirect would make it absolute
-	v.w.WriteHeader(http.StatusSeeOther)
+	return next
 }
 
 // requireAccountKey guards the pages about an account's queues and topics. It asks the user to sign in with an account's key, and
@@ -173,6 +179,9 @@ func (v *pageRequest) authorizedCall(do frontend.Action, on string, run func(con
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), callTimeout)
 	defer cancel()
 	err := run(ctx, to)
+	if !v.Live && !onlyReads.MatchString(do.String()) && (err == nil || api.EffectOf(err) != api.EffectNone) {
+		v.mayHaveChanged.Store(true)
+	}
 	if refusal, ok := errors.AsType[*api.Error](err); ok && api.EffectOf(err) == api.EffectNone {
 		if advised := v.config.Backend.Advise(to, refusal); advised != refusal {
 			return advised
@@ -195,12 +204,8 @@ func (v *pageRequest) localizedError(key string, values ...any) error {
 	return errors.New(v.t(key, values...))
 }
 
-// redirectDone redirects to the page next, which shows the success message "done."+what. If the other site does not have the change
-// yet, the page shows that warning instead.
+// redirectDone redirects to the page next, which shows the success message "done."+what.
 func (v *pageRequest) redirectDone(what, next string, pairs ...any) error {
-	if v.oneSiteOnly {
-		what = "oneSiteOnly"
-	}
 	v.redirect(string(link(next, append(pairs, "done", what)...)))
 	return nil
 }
@@ -215,7 +220,7 @@ func (v *pageRequest) With(pairs ...any) template.URL {
 func (v *pageRequest) To(page string, pairs ...any) template.URL {
 	changed := dict(pairs...)
 	for name, values := range v.r.URL.Query() {
-		if _, given := changed[name]; !given && name != "done" && name != "restored" && name != "page" {
+		if _, given := changed[name]; !given && name != "page" && !slices.Contains(outcomeParameters, name) {
 			pairs = append(pairs, name, values[0])
 		}
 	}
@@ -228,6 +233,7 @@ type errorPage struct {
 	Details string // the API's error text; may be empty
 	Do      string // advice for the user; may be empty
 	Request string
+	Form    template.URL // of the page of the form that has failed, with its input; may be empty
 	Explain template.URL // of the page that explains a refusal; may be empty
 }
 
@@ -278,6 +284,9 @@ func (v *pageRequest) showFailure(status int, key string, err error) {
 	if denied, ok := errors.AsType[*frontend.Denied](err); ok {
 		t.Explain = link(v.Up+"why", "action", denied.Permission(), "resource", denied.Name)
 	}
+	if form := v.saveDraft(); form != "" {
+		t.Form = link(v.Up + localPath(form))
+	}
 	v.render(status, "trouble", t.What, t)
 }
 
@@ -296,9 +305,14 @@ func (v *pageRequest) render(status int, page, title string, data any) {
 		http.Error(v.w, v.t("error.failed"), http.StatusInternalServerError)
 		return
 	}
-	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	v.w.WriteHeader(status)
-	_, _ = v.w.Write(body.Bytes()) // the client may have disconnected
+	text := body.String()
+	if page != "confirm" && page != "signin" && v.typed != nil && (v.Live || v.Bad != "") {
+		text = v.refill(text)
+	}
+	if page != "signin" && page != "choose-role" {
+		text = v.stampForms(text)
+	}
+	v.respond(&response{Status: status, Page: []byte(text)})
 }
 
 // renderPage renders a page with status 200, or with 409 if the page reports a rejected form. It always returns nil.

@@ -144,14 +144,33 @@ func (r *route) serve(v *pageRequest) {
 	if !v.readForm() {
 		return
 	}
-	if err := v.resolveAddresses(); err != nil {
-		v.Bad = v.errorText(err)
-	} else if v.r.Method == http.MethodPost {
-		err := r.change(v)
-		if err == nil {
-			return
+	switch {
+	case v.r.Method != http.MethodPost:
+		v.readOutcome()
+		_ = r.run(v)
+	case v.ownFields.Has(cancelField):
+		v.returnToForm()
+	case v.stamp.Account != "" && v.Account != "" && v.stamp.Account != v.Account: // its queues may have the same names
+		v.showFailure(http.StatusConflict, "error.otherAccount", nil)
+	case v.lostSecrets && !v.isRepetition(): // an empty field would keep the old secret
+		v.warn(v.t("form.otherSession"))
+		v.returnToForm()
+	default:
+		v.actOnce(func() error { return r.run(v) })
+	}
+}
+
+// run responds to a request. If it shows the page with the reason why a form has failed, it returns that error.
+func (r *route) run(v *pageRequest) (failure error) {
+	failure = v.resolveAddresses()
+	if failure == nil && v.r.Method == http.MethodPost {
+		failure = r.change(v)
+		if failure == nil {
+			return nil
 		}
-		v.Bad = v.errorText(err)
+	}
+	if failure != nil {
+		v.Bad = v.errorText(failure)
 	}
 	if err := r.show(v); err != nil {
 		if v.Bad == v.errorText(err) {
@@ -159,6 +178,7 @@ func (r *route) serve(v *pageRequest) {
 		}
 		v.showError(err)
 	}
+	return failure
 }
 
 // routes returns the mux for all paths of the console.

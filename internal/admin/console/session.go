@@ -258,6 +258,17 @@ func (v *pageRequest) askToSignIn(why string) {
 	if v.wasIdle {
 		form.Why = v.t("signin.idle")
 	}
+	switch {
+	case v.r.Method != http.MethodPost:
+	case v.isRepetition():
+		form.Bad = v.t("form.repeated")
+	default:
+		form.Bad = v.t("signin.notSubmitted")
+		if back := v.saveDraft(); back != "" {
+			form.Next = back
+			form.Bad += " " + v.t("signin.inputKept")
+		}
+	}
 	v.render(http.StatusUnauthorized, "signin", v.t("signin.title"), form)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -81,6 +82,7 @@ func (v *pageRequest) subscriptionForm(t *topicHead, s *api.Subscription) *form 
 		if s.ID != 0 && s.Protocol.SupportsAgents() && !s.Format.OfSNS() {
 			url := fields(*table.Find("newEndpoint"))[0]
 			url.Hide, url.Wide = api.MaskURL, true
+			url.Masked = api.IsMasked(url.Now)
 			delivery = append([]*field{url}, delivery...)
 		} else if s.ID != 0 {
 			push = slices.DeleteFunc(push, func(row api.Setting) bool { return row.Name == "pushHeaders" || row.Name == "standardWebhooks" })
@@ -92,6 +94,7 @@ func (v *pageRequest) subscriptionForm(t *topicHead, s *api.Subscription) *form 
 				item.Lines, item.Flag = true, "" // the command takes a file
 			case "pushHeaders":
 				item.Hide = hideHeaderValues
+				item.Now = maskedValue.ReplaceAllString(item.Now, "=") // an unchanged line keeps its value
 			}
 		}
 	}
@@ -102,6 +105,8 @@ func (v *pageRequest) subscriptionForm(t *topicHead, s *api.Subscription) *form 
 	return v.form(group{v.t("subscription.filter"), filters}, group{v.t("subscription.delivery"), delivery})
 }
 
+var maskedValue = regexp.MustCompile(`(?m)=` + regexp.QuoteMeta(api.Mask) + `$`)
+
 // hideHeaderValues hides the secrets in lines of the form NAME=VALUE. A line of another form may be a secret as a whole.
 func hideHeaderValues(text string) string {
 	lines := nonBlankLines(text)
@@ -109,6 +114,8 @@ func hideHeaderValues(text string) string {
 		switch name, value, hasValue := strings.Cut(line, "="); {
 		case !hasValue || strings.ContainsAny(name, ": "):
 			lines[i] = "SECRET"
+		case api.IsHiddenHeader(name) && value == "":
+			lines[i] = name + "=" + api.Mask
 		case api.IsHiddenHeader(name) && value != api.Mask:
 			lines[i] = name + "=SECRET"
 		}

@@ -107,7 +107,7 @@ func (v *pageRequest) createKey(a *accessHead, user string, before ...string) er
 		command += " " + shellQuote(user)
 	}
 	if text := v.formValue("expires"); text != "" {
-		lasts, ok := parseDuration(text)
+		lasts, ok := parseLifetime(text)
 		if !ok {
 			return v.localizedError("bad.span")
 		}

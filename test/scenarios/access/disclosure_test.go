@@ -307,7 +307,7 @@ func TestCredentialsAreWriteOnly(t *testing.T) {
 		const modify = "ModifyCmqSubscriptionAttribute Version=2020-02-17 TopicName=news SubscriptionName=web NotifyContentFormat=SIMPLIFIED"
 		require.NotContains(t, s.call(s.root, modify), "Error")
 		form := url.Values{
-			"pushSecret": {"********"}, "rateLimit": {"50"}, "notifyStrategy": {"EXPONENTIAL_DECAY_RETRY"}, "notifyContentFormat": {"SIMPLIFIED"}, "confirm": {""},
+			"pushSecret": {""}, "rateLimit": {"50"}, "notifyStrategy": {"EXPONENTIAL_DECAY_RETRY"}, "notifyContentFormat": {"SIMPLIFIED"}, "confirm": {""},
 		}
 		s.body(s.signIn(s.root).PostForm(s.console()+"topic/news/subscription/web", form))
 		topic := n.Meta.Table().Topic("1", "news")

@@ -82,10 +82,10 @@ for (const open of document.querySelectorAll('.tabs > [aria-current=page]')) {
   open.parentNode.scrollLeft = open.offsetLeft - (open.parentNode.clientWidth - open.clientWidth) / 2
 }
 
-// Show a success message only once, not again when the URL is reloaded or shared.
+// Show the outcome of a form only once, not again when the URL is reloaded or shared.
 const address = new URL(location)
-if (address.searchParams.has('done')) {
-  address.searchParams.delete('done')
+for (const name of ['done', 'warnings', 'repeated'].filter((name) => address.searchParams.has(name))) {
+  address.searchParams.delete(name)
   history.replaceState(null, '', address)
 }
 

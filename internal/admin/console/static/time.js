@@ -27,4 +27,17 @@ export function showTimes(part) {
   }
 }
 
+// A time that is typed without a zone is in the zone in which the page shows times.
+document.addEventListener('formdata', ({ formData }) => {
+  for (const name of ['since', 'until', 'back']) {
+    const typed = /^\s*(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d(?::\d\d(?:\.\d+)?)?))?\s*$/.exec(formData.get(name))
+    if (!typed || zone.value) continue
+    const clock = typed[2] ?? '00:00'
+    const ahead = -new Date(`${typed[1]}T${clock}`).getTimezoneOffset()
+    if (Number.isNaN(ahead)) continue
+    const offset = new Date(Math.abs(ahead) * 60_000).toISOString().slice(11, 16)
+    formData.set(name, `${typed[1]} ${clock} ${ahead < 0 ? '-' : '+'}${offset}`)
+  }
+})
+
 zone.addEventListener('change', () => showTimes(document))
