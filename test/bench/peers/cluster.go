@@ -39,7 +39,7 @@ func (c *cluster) start(jvmWarm time.Duration) (err error) {
 		return c.warmUp(jvmWarm)
 	}
 	n := c.nodes(clusterSize)
-	if c.name == cmqSecure {
+	if c.name == cmqSecure || c.name == cmqNginx {
 		authority, err := os.ReadFile(filepath.Join(c.dir, "ca.pem"))
 		if err != nil {
 			return err

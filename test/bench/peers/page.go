@@ -210,7 +210,7 @@ func errorsOf(runs []outcome) (n int64) {
 // title names a system, with the version that was measured.
 func (d *draft) title(s system) string {
 	i := slices.IndexFunc(d.outcomes, func(o outcome) bool { return o.System == s.name })
-	if i < 0 || s.name == naive || s.name == cmqSecure || s.name == cmqDirect {
+	if i < 0 || slices.Contains([]string{naive, cmqSecure, cmqDirect, cmqNginx}, s.name) {
 		return s.title
 	}
 	product, _, _ := strings.Cut(s.title, ",")

@@ -16,6 +16,7 @@ const (
 	cmq       = "cmq"
 	cmqSecure = "cmq-secure"
 	cmqDirect = "cmq-direct"
+	cmqNginx  = "cmq-nginx"
 	cmqOld    = "cmq-old"
 	naive     = "naive"
 	rabbitMQ  = "rabbitmq"
@@ -35,6 +36,7 @@ var systems = []system{
 	{name: cmqOld, title: "cmq, last release", script: "cmq.sh", port: 7711},
 	{name: cmqSecure, title: "cmq, encrypted", script: "cmq.sh", port: 7711},
 	{name: cmqDirect, title: "cmq, all writes direct", script: "cmq.sh", port: 7711},
+	{name: cmqNginx, title: "cmq, behind nginx with TLS", script: "cmq.sh", port: 7751},
 	{name: rabbitMQ, title: "RabbitMQ", script: "rabbitmq.sh", port: 5681},
 	{name: rocketMQ, title: "RocketMQ", script: "rocketmq.sh", java: true},
 	{name: kafka, title: "Kafka", script: "kafka.sh", java: true},
@@ -153,7 +155,7 @@ var rows = []row{
 	{"send-receive", "peak", sendThenReceive(viaSDK, peakOutstanding), peakSystems},
 
 	{"single", "clients", both(viaTCP, peakOutstanding), []string{cmq, cmqOld}},
-	{"defaults", "clients", both(viaDefaults, peakOutstanding), []string{cmq, cmqOld}},
+	{"defaults", "clients", both(viaDefaults, peakOutstanding), []string{cmq, cmqOld, cmqNginx}},
 	{"sns", "clients", fanOut(viaRawSNS, 64), []string{cmq, cmqOld, rabbitMQ}},
 	{"sqs", "clients", sendThenReceive(viaSQS, 64), besideRabbitMQ},
 	{"sqs-both", "clients", both(viaSQS, 64), besideRabbitMQ},
