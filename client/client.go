@@ -399,6 +399,9 @@ func (c *Client) roundTrip(ctx context.Context, to *endpoint, action string, par
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout+wait)
 	defer cancel()
+	if err := c.checkWide(ctx, to, action, params); err != nil {
+		return err
+	}
 	buf := c.buffers.Get().(*[2][]byte)
 	defer c.recycle(buf)
 	buf[0] = signer.form(buf[0][:0], to.Host, to.Path, action, params, c.clock().Unix(), rand.Uint32())

@@ -2,7 +2,9 @@ package client
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -60,16 +62,35 @@ func (h httpCarrier) limitToMaxBatch() { h.c.httpWidth.narrow.begin() }
 // a server or a proxy has refused that encoding.
 func (w *httpWidth) noteResponse(body []byte, resp *http.Response, answer []byte) error {
 	announced := resp.Header[wideHeader] != nil
-	if resp.StatusCode == http.StatusOK && len(body) > 0 { // a probe has no body, and gets no announcement
+	if resp.StatusCode == http.StatusOK {
 		w.announced.Store(announced)
 	}
 	if announced || !isPacked(body) || !refusesEncoding(resp.StatusCode, answer) {
 		return nil
 	}
 	w.narrow.begin()
-	return &Error{Code: 4000, Module: 10370, Reason: "parameter_batch", Message: fmt.Sprintf(
-		"the server or a proxy does not accept wide requests (HTTP status %d); send up to %d messages with one delay",
-		resp.StatusCode, MaxBatch)}
+	return errNotWide("")
+}
+
+func errNotWide(action string) *Error {
+	return &Error{Code: 4000, Module: 10370, Reason: "parameter_batch", Action: action, Message: fmt.Sprintf(
+		"the server or a proxy does not accept wide requests; send up to %d messages with one delay", MaxBatch)}
+}
+
+// checkWide refuses a wide request unless a server has announced them. It asks the endpoint first, with a request that
+// has no action. Another service's response to a packed body might not show that it has executed nothing.
+func (c *Client) checkWide(ctx context.Context, to *endpoint, action string, params []Param) error {
+	if c.httpWidth.announced.Load() || !slices.Contains(params, wideParam) {
+		return nil
+	}
+	_, err := c.endpoints.roundTrip(ctx, to, nil, nil)
+	switch {
+	case c.httpWidth.announced.Load():
+		return nil
+	case err != nil && (!wasSent(err) || ctx.Err() != nil || errors.Is(err, errHung)):
+		return &TransportError{Endpoint: to.URL, Action: action, Err: err}
+	}
+	return errNotWide(action)
 }
 
 // refusesEncoding reports whether a response says that the request was not understood or not allowed in this form.

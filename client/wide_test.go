@@ -209,6 +209,24 @@ func TestEachMessageIsStoredOnceWhereWideRequestsAreRefused(t *testing.T) {
 	}
 }
 
+func TestFirstWideRequestOfAClientAsksTheServer(t *testing.T) {
+	for _, isOld := range []bool{false, true} {
+		g := &gateway{isOld: true}
+		behind(t, g, nil, func(t *testing.T, q *client.Queue) {
+			g.isOld = isOld
+			messages := []client.Content{{Body: "now"}, {Body: "later", Delay: time.Hour}}
+			_, err := q.SendMessages(t.Context(), messages, client.SendOptions{})
+			if isOld {
+				require.Equal(t, client.NotStored, client.OutcomeOf(err))
+				require.Zero(t, g.packed)
+				return
+			}
+			require.NoError(t, err)
+			requireEachOnce(t, q, []string{"now"})
+		})
+	}
+}
+
 func TestWideRequestAboveItsShareOfAQuotaIsSentInParts(t *testing.T) {
 	quotas := func() *quota.Limiter {
 		limiter := quota.NewLimiter(clock.Real())

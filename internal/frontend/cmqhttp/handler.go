@@ -325,6 +325,9 @@ func (c *call) parse() error {
 		c.hasClientID = err == nil
 	}
 	program, _ := auth.Find(c.params, "RequestClient")
+	if len(c.params) == 0 { // the SDK's probe, whose response needs wideHeader
+		program = c.headers.Get("user-agent")
+	}
 	c.fromSDK = bytes.HasPrefix(program, []byte(sdkPrefix))
 	return refuseDuplicates(c.params)
 }
