@@ -251,7 +251,7 @@ var withoutRow = map[string]string{
 		"Subscription.ID Subscription.Topic Subscription.Owner Subscription.Version Subscription.Created Subscription.Modified " +
 		"Subscription.SNS.SNSIdentity.UUID Subscription.SNS.SNSIdentity.BaseURL Subscription.SNS.SNSIdentity.Principal " +
 		"Subscription.SNS.Confirmation.Token Subscription.SNS.Confirmation.Since Subscription.Push.Agents Subscription.Push.Status " +
-		"Subscription.Push.WebhookSalt Topic.HistorySince " +
+		"Subscription.Push.WebhookSalt Topic.HistorySince Topic.Dedup.SinceCreation " +
 		"Queue.ShardAttributes.Site.Home Topic.Site.Home Queue.ShortNumbers " +
 		"Queue.ShardAttributes.Assignment.Active Queue.ShardAttributes.Assignment.Homes " +
 		"Queue.ShardAttributes.Assignment.Created " +
@@ -278,7 +278,9 @@ func TestEveryFieldIsASetting(t *testing.T) {
 	exempt := strings.Fields(strings.Join(slices.Collect(maps.Values(withoutRow)), " "))
 	var visit func(path string, v reflect.Value)
 	visit = func(path string, v reflect.Value) {
-		hasRow := slices.ContainsFunc(rows, func(row api.Setting) bool { return row.Value == v.Addr().Interface() })
+		hasRow := slices.ContainsFunc(rows, func(row api.Setting) bool {
+			return row.Value == v.Addr().Interface() || row.IsSet == v.Addr().Interface()
+		})
 		switch {
 		case hasRow || slices.Contains(exempt, path):
 		case v.Kind() == reflect.Struct && v.NumField() > 0 && v.Type().Field(0).IsExported():
