@@ -24,10 +24,10 @@ func TestHTTPTopicResponses(t *testing.T) {
 		r.want(r.do("ListTopic"), `{"code":0,"message":"","requestId":"1","totalCount":2,"topicList":[{"topicId":"topic-00000002","topicName":"News"},{"topicId":"topic-00000003","topicName":"routes"}]}`)
 		r.want(r.do("ListTopic", "searchWord=none"), `{"code":0,"message":"","requestId":"1","totalCount":0,"topicList":[]}`)
 		r.want(r.do("ListTopic", "offset=1", "limit=50"), `{"code":0,"message":"","requestId":"1","totalCount":2,"topicList":[{"topicId":"topic-00000003","topicName":"routes"}]}`)
-		r.want(r.do("GetTopicAttributes", "topicName=news"), `{"code":0,"message":"","requestId":"1","msgCount":0,"maxMsgSize":262144,"msgRetentionSeconds":345600,"createTime":1700000000,"lastModifyTime":1700000000,"filterType":1}`)
+		r.want(r.do("GetTopicAttributes", "topicName=news"), `{"code":0,"message":"","requestId":"1","msgCount":0,"maxMsgSize":262144,"msgRetentionSeconds":345600,"createTime":1700000000,"lastModifyTime":1700000000,"filterType":1,"usesIdempotencyKey":true}`)
 		r.advance(time.Second)
 		r.want(r.do("SetTopicAttributes", "topicName=routes", "maxMsgSize=2048"), success)
-		r.want(r.do("GetTopicAttributes", "topicName=routes"), `{"code":0,"message":"","requestId":"1","msgCount":0,"maxMsgSize":2048,"msgRetentionSeconds":60,"createTime":1700000000,"lastModifyTime":1700000001,"filterType":2,"trace":true}`)
+		r.want(r.do("GetTopicAttributes", "topicName=routes"), `{"code":0,"message":"","requestId":"1","msgCount":0,"maxMsgSize":2048,"msgRetentionSeconds":60,"createTime":1700000000,"lastModifyTime":1700000001,"filterType":2,"trace":true,"usesIdempotencyKey":true}`)
 
 		r.want(r.do("ListSubscriptionByTopic", "topicName=none"), `{"code":0,"message":"","requestId":"1","totalCount":0,"subscriptionList":[]}`)
 		r.want(r.do("ListSubscriptionByTopic", "topicName=news"), `{"code":0,"message":"","requestId":"1","totalCount":0,"subscriptionList":[]}`)
@@ -43,7 +43,7 @@ func TestHTTPTopicResponses(t *testing.T) {
 			r.want(r.do("ReceiveMessage", "queueName=q", "pollingWaitSeconds=30"), fmt.Sprintf(`{"code":0,"message":"","requestId":"1","msgBody":"%s","msgId":"#%d","receiptHandle":"#%d","enqueueTime":1700000001,"firstDequeueTime":1700000001,"nextVisibleTime":1700000031,"dequeueCount":1}`, body, 1+i, 4+i))
 		}
 		r.ok("PublishMessage", "topicName=news", "msgBody=waits", "msgTag.1=any")
-		r.want(r.do("GetTopicAttributes", "topicName=news"), `{"code":0,"message":"","requestId":"1","msgCount":1,"maxMsgSize":262144,"msgRetentionSeconds":345600,"createTime":1700000000,"lastModifyTime":1700000000,"filterType":1}`)
+		r.want(r.do("GetTopicAttributes", "topicName=news"), `{"code":0,"message":"","requestId":"1","msgCount":1,"maxMsgSize":262144,"msgRetentionSeconds":345600,"createTime":1700000000,"lastModifyTime":1700000000,"filterType":1,"usesIdempotencyKey":true}`)
 
 		r.advance(time.Second)
 		r.want(r.do("SetSubscriptionAttributes", "topicName=news", "subscriptionName=sub", "notifyStrategy=BACKOFF_RETRY", "notifyContentFormat=CLOUDEVENTS", "filterTag.1=red", "filterTag.2=蓝"), success)
