@@ -4,9 +4,11 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/tls"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
@@ -26,6 +28,20 @@ func post(c *http.Client, address string, size int) error {
 	defer response.Body.Close()
 	_, err = io.ReadAll(response.Body)
 	return err
+}
+
+// The next test shows that a request that times out closes its connection. That holds only for HTTP/1.1.
+func TestTransportDeclinesHTTP2(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.EnableHTTP2 = true
+	server.TLS = &tls.Config{NextProtos: []string{"h2", "http/1.1"}}
+	server.StartTLS()
+	defer server.Close()
+	trusting := &tls.Config{RootCAs: server.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}
+	response, err := New(Transport(Options{TLS: trusting, IdleConnections: 1}), time.Minute).Get(server.URL)
+	require.NoError(t, err)
+	defer response.Body.Close()
+	require.Equal(t, "HTTP/1.1", response.Proto)
 }
 
 func TestStalledRequestEndsAndClosesItsConnection(t *testing.T) {
