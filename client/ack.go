@@ -38,7 +38,8 @@ func (c *Consumer) maySettleLocked(n int) bool {
 	case c.o.Settlers > 0:
 		return c.settlers < c.o.Settlers
 	}
-	return c.settlers < defaultSettlers || (full && c.settlers < c.maxRequests() && c.settling < c.capacity())
+	hasRoom := c.settlers < c.maxRequests() && c.settling < c.slots.usual+c.slots.extra
+	return c.settlers < defaultSettlers || (full && hasRoom)
 }
 
 // settle reports the results of handlers to the service, and releases the slots that are not released yet.
@@ -55,9 +56,12 @@ func (c *Consumer) settle(some []*delivery, released int) {
 	defer c.mu.Unlock()
 	c.settlers--
 	c.settling -= taken
-	handled := countHandled(some)
-	c.slots.release(len(some)-released, handled-released)
-	if handled > 0 {
+	c.deleting -= released
+	maxExtra := c.maxExtraLocked()
+	for _, d := range some {
+		c.slots.release(d, maxExtra)
+	}
+	if countHandled(some) > 0 {
 		c.slots.deleted(time.Since(begun))
 	}
 	c.advanceLocked()
@@ -84,8 +88,20 @@ func (c *Consumer) releaseSlotsOfHandledLocked(some []*delivery) int {
 	if c.reachedMaxInFlight.Load() || c.wait() == 0 {
 		return 0
 	}
+	if slices.ContainsFunc(some, func(d *delivery) bool { return d.last }) { // see slots.last
+		return 0
+	}
 	n := countHandled(some)
-	c.slots.release(n, n)
+	if c.slots.extra > max(c.spareLocked()-n, 0) { // the messages stay locked, so they count towards the limit
+		return 0
+	}
+	c.deleting += n
+	maxExtra := c.maxExtraLocked()
+	for _, d := range some {
+		if d.err == nil {
+			c.slots.release(d, maxExtra)
+		}
+	}
 	return n
 }
 
@@ -204,9 +220,13 @@ func (c *Consumer) try(what string, some []*delivery, request func(ctx context.C
 // logUnsettled logs a failure to settle messages. unknown is set if an earlier attempt got no answer. An invalid handle is then
 // expected and is not logged, because it means that the earlier attempt succeeded.
 func (c *Consumer) logUnsettled(what string, handles []string, err error, unknown bool) {
-	refused := len(handles)
+	refused, cause := len(handles), err
 	if batch, ok := errors.AsType[*BatchError](err); ok {
 		refused = len(batch.Failed)
+		cause = batch.Refusal // the text of batch has a receipt handle
+		if refused > 0 {
+			cause = batch.Failed[0].Err
+		}
 	}
 	if unknown && errors.Is(err, ErrHandleInvalid) {
 		return
@@ -218,5 +238,5 @@ func (c *Consumer) logUnsettled(what string, handles []string, err error, unknow
 		return
 	}
 	c.q.c.log.Warn("the result of processing could not be reported to the service; the messages may be delivered again", "queue", c.q.name, "messages",
-		refused, "tried", what, "error", err)
+		refused, "tried", what, "error", cause)
 }

@@ -52,21 +52,30 @@ func readCAs(path string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the CA certificate: %w", err)
 	}
-	// PEM is ASCII, so this removes a byte order mark and decodes UTF-16, which programs on Windows write.
-	text = slices.DeleteFunc(text, func(b byte) bool { return b == 0 || b > unicode.MaxASCII })
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(text) {
+	if !roots.AppendCertsFromPEM(asciiOf(text)) {
 		return nil, fmt.Errorf("%s contains no CA certificate in PEM format", path)
 	}
 	return roots, nil
+}
+
+// asciiOf removes a byte order mark from PEM and decodes UTF-16, which programs on Windows write.
+func asciiOf(text []byte) []byte {
+	return slices.DeleteFunc(text, func(b byte) bool { return b == 0 || b > unicode.MaxASCII })
+}
+
+// isPipe reports whether a path is a pipe or the like, which can be read only once.
+func isPipe(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && !info.Mode().IsRegular()
 }
 
 // current returns the CAs for a new connection.
 func (f *caFile) current() *x509.CertPool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if info, err := os.Stat(f.path); err == nil && !info.Mode().IsRegular() {
-		return f.roots // a pipe can be read only once
+	if isPipe(f.path) {
+		return f.roots
 	}
 	roots, err := readCAs(f.path)
 	if err == nil {

@@ -68,6 +68,8 @@ type Client struct {
 	settingsOnly bool
 
 	repeatUnknown bool
+
+	propagation propagation
 }
 
 // Option configures a Client in New.
@@ -80,10 +82,10 @@ func WithToken(token string) Option {
 
 // WithEndpoints adds addresses of the same service, for either protocol. The Client fails over to the next address when a server
 // cannot be reached, hangs while another server answers, or reports that it is unavailable. With addresses at two sites, the Client
-// prefers the nearer site. The package comment says which requests use which protocol.
+// prefers the nearer site. Each argument may be a list, separated by commas.
 func WithEndpoints(more ...string) Option {
 	return func(c *Client) error {
-		for _, e := range more {
+		for _, e := range splitEndpoints(more) {
 			scheme, hostPort, _ := strings.Cut(e, "://")
 			if scheme == "tcp" || scheme == "tcps" {
 				if _, _, err := net.SplitHostPort(hostPort); err != nil {
@@ -105,8 +107,28 @@ func WithEndpoints(more ...string) Option {
 	}
 }
 
-// WithLogger sets the logger for events such as broken connections and failed handlers. By default nothing is logged. Message
-// bodies, receipt handles and keys are never logged.
+// splitEndpoints splits lists of endpoints at their commas. A comma in a path, without a scheme after it, stays.
+func splitEndpoints(lists []string) (all []string) {
+	for _, list := range lists {
+		inPath := false
+		for part := range strings.SplitSeq(list, ",") {
+			_, rest, hasScheme := strings.Cut(part, "://")
+			if inPath && !hasScheme {
+				all[len(all)-1] += "," + part
+				continue
+			}
+			all = append(all, strings.TrimSpace(part))
+			inPath = strings.Contains(strings.TrimRight(rest, "/ "), "/")
+		}
+	}
+	return all
+}
+
+// WithLogger sets the logger for events such as broken connections and failed handlers. It gets every record. By
+// default only warnings and errors go to slog.Default, at most five of a kind in a minute for each queue.
+//
+// Message bodies, receipt handles and keys are never logged. A handler's error or panic is logged with "[body]" in
+// place of the message's body, but a part of the body in it cannot be recognized.
 func WithLogger(l *slog.Logger) Option {
 	return func(c *Client) error { c.log = l; return nil }
 }
@@ -123,6 +145,7 @@ func WithTLS(config *tls.Config) Option {
 }
 
 // WithHTTPClient makes the Client use hc for HTTP requests. Its Timeout should be 0, because long polls take up to 30 s.
+// With HTTP/2, set SendPingTimeout in the transport's HTTP2Config, or it keeps using a connection that has died.
 func WithHTTPClient(hc *http.Client) Option {
 	return func(c *Client) error {
 		t := httpTransport{c: hc, width: &c.httpWidth}
@@ -164,24 +187,43 @@ func WithClock(now func() time.Time) Option {
 	return func(c *Client) error { c.clock = now; return nil }
 }
 
-// New returns a client for an endpoint such as "http://127.0.0.1:7670" or "tcp://127.0.0.1:7671". An HTTP endpoint without a path
-// gets "/v2/index.php", the path of the classic CMQ service. New sends no request. With WithCredentials or WithWebIdentity, secretID and
-// secretKey must be empty.
+// New returns a client for an endpoint such as "http://127.0.0.1:7670" or "tcp://127.0.0.1:7671", or for several that
+// are separated by commas; see WithEndpoints. An HTTP endpoint without a path gets "/v2/index.php", the path of the
+// classic CMQ service. New sends no request. With WithCredentials or WithWebIdentity, secretID and secretKey must be
+// empty. See also NewFromEnv.
 func New(endpoint, secretID, secretKey string, opts ...Option) (*Client, error) {
+	c := newClient()
+	if err := c.apply(append([]Option{WithEndpoints(endpoint)}, opts...)); err != nil {
+		return nil, err
+	}
+	return c.open(secretID, secretKey)
+}
+
+// newClient returns a Client with the defaults, which is ready for options.
+func newClient() *Client {
 	c := &Client{
 		timeout: DefaultTimeout,
 		retries: DefaultRetries,
 		clock:   time.Now,
-		log:     slog.New(slog.DiscardHandler),
+		log:     newDefaultLogger(),
 	}
 	c.throttleWait = DefaultThrottleWait
 	c.buffers.New = func() any { return new([2][]byte) }
 	c.background.init()
-	for _, o := range append([]Option{WithEndpoints(endpoint)}, opts...) {
+	return c
+}
+
+func (c *Client) apply(opts []Option) error {
+	for _, o := range opts {
 		if err := o(c); err != nil {
-			return nil, err
+			return err
 		}
 	}
+	return nil
+}
+
+// open completes a Client whose options have been applied.
+func (c *Client) open(secretID, secretKey string) (*Client, error) {
 	if err := c.initKeys(secretID, secretKey); err != nil {
 		return nil, err
 	}

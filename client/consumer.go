@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -16,20 +17,25 @@ import (
 // the Consumer is stopping and StopTimeout has passed (ErrStopping). The handler must then stop processing the message and return
 // soon, because another consumer may have received the message. Its result may no longer take effect.
 //
-// ctx.Deadline reports when HandlerTimeout ends, if that is set. ctx.Err is context.Canceled for all three causes.
+// ctx.Deadline reports when HandlerTimeout ends. ctx.Err is context.Canceled for all three causes.
 type Handler func(ctx context.Context, m *Message) error
 
 // The causes with which a Handler's context is cancelled; see context.Cause.
 var (
 	ErrLockLost       = errors.New("the lock on the message was lost")
-	ErrHandlerTimeout = errors.New("the handler took too long")
+	ErrHandlerTimeout = errors.New("the handler ran longer than ConsumerOptions.HandlerTimeout")
 	ErrStopping       = errors.New("the consumer is stopping")
 )
 
 // ConsumerOptions configures a Consumer. Zero values select the defaults. Most programs set only Concurrency.
 type ConsumerOptions struct {
 	Concurrency int // number of concurrent handlers; default 16
-	Prefetch    int // received messages that may wait for a handler; default Concurrency, negative: none
+
+	// Prefetch is the number of received messages that may wait for a handler; negative: none. By default it is
+	// Concurrency, and grows during a backlog to about 10 ms of the handlers' work, until the Consumer holds 1,000
+	// messages or 32 MiB. A crash delays these messages by a visibility timeout, and costs each one receive. So the
+	// prefetch grows only for first deliveries, and not in a queue that allows fewer than three receives.
+	Prefetch int
 
 	// Polls is the number of concurrent receives, each a long poll for up to Batch messages. By default the Consumer has
 	// one long poll, and adds receives during a backlog, unless Concurrency is 1. Over HTTP it adds at most six,
@@ -58,8 +64,11 @@ type ConsumerOptions struct {
 	// HandlerTimeout allows, if the service supports ChangeVisibility.
 	NoExtend bool
 
-	HandlerTimeout time.Duration // time limit for one handler; default 0: as long as its lock can be kept
-	StopTimeout    time.Duration // how long handlers may continue after the context of Run has ended; default 30 s
+	// HandlerTimeout is the time limit for one handler; negative: none. The default is 30 minutes or the visibility
+	// timeout, whichever is longer. At the limit the handler's context ends, and its message is delivered again.
+	HandlerTimeout time.Duration
+
+	StopTimeout time.Duration // how long handlers may continue after the context of Run has ended; default 30 s
 
 	// RetryDelay returns how long a message stays invisible after its handler has failed. The default is 1 s, doubled with each
 	// receive, up to 5 minutes. A negative result leaves the lock unchanged. If the service does not support ChangeVisibility, the
@@ -77,6 +86,9 @@ type ConsumerOptions struct {
 	// of Run wait for them, for at most 200 ms.
 	NoErrorReports bool
 }
+
+// defaultHandlerTimeout is the shortest default of ConsumerOptions.HandlerTimeout.
+const defaultHandlerTimeout = 30 * time.Minute
 
 func (o ConsumerOptions) withDefaults() ConsumerOptions {
 	setDefault(&o.Concurrency, 16)
@@ -116,7 +128,8 @@ func (c *Consumer) retryDelay(d *delivery) time.Duration {
 //
 // During a backlog the Consumer receives a new message as soon as it has processed one, so that a long round trip leaves
 // no handler idle. It also takes MaxBatch further messages in each round trip, until it holds Concurrency plus Prefetch.
-// Because it takes no more than that, several consumers share a small backlog.
+// Because it takes no more than that, several consumers share a small backlog. If a message has waited for a handler
+// for a visibility timeout, the Consumer releases all waiting messages, and receives no more until a handler is free.
 //
 // The Consumer does not wait for the answer to a delete before it receives the next message, unless it does not use long polls or the
 // queue has reached its MaxInFlight. So while deletes fail, it may also hold processed messages: at most Settlers times
@@ -142,8 +155,11 @@ type Consumer struct {
 
 	unsettled atomic.Int64 // messages whose settlers have given up because requests had ended
 
-	visibility   time.Duration
-	queueBackoff bool // the queue is known to have a RetryDelay
+	outage outage // of receives
+
+	visibility     time.Duration
+	handlerTimeout time.Duration // negative: none
+	queueBackoff   bool          // the queue is known to have a RetryDelay
 
 	receiving context.Context // ends when the Consumer begins to stop
 	base      context.Context // ends StopTimeout later
@@ -152,6 +168,9 @@ type Consumer struct {
 
 	mu        sync.Mutex
 	slots     slots
+	growth    growth
+	watch     *time.Timer // calls checkWaiting
+	watching  bool        // watch is running
 	slotFreed sync.Cond   // wakes the long polls that wait for a slot
 	starved   int         // the number of those polls
 	polls     int         // goroutines that make long polls
@@ -162,13 +181,14 @@ type Consumer struct {
 	receivers int         // goroutines that replace processed messages
 	settlers  int         // goroutines that settle
 	settling  int         // the deliveries that they have
+	deleting  int         // those of them whose slots are released already
 	fatal     error       // why the Consumer cannot continue
 	stop      stopTimer
 }
 
 // NewConsumer returns a Consumer for the queue. It does nothing until Run is called.
 func (q *Queue) NewConsumer(h Handler, o ConsumerOptions) *Consumer {
-	return &Consumer{q: q, handler: h, o: o.withDefaults()}
+	return &Consumer{q: q, handler: h, o: o.withDefaults(), growth: growth{off: o.Prefetch != 0}}
 }
 
 // Consume calls NewConsumer and then Run.
@@ -187,9 +207,12 @@ func (q *Queue) Consume(ctx context.Context, h Handler, o ConsumerOptions) error
 // five seconds after the last handler, but not before StopTimeout has passed, and logs how many messages are unsettled.
 // It may be called only once.
 func (c *Consumer) Run(ctx context.Context) error {
-	if err := c.resolveVisibility(ctx); err != nil || ctx.Err() != nil {
+	if err := c.resolveTimeouts(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
+	c.watch = time.AfterFunc(maxGrownWait, c.checkWaiting)
+	c.watch.Stop() // watchWaitingLocked starts it
+	defer c.watch.Stop()
 	receiving, stopReceiving := context.WithCancel(ctx)
 	defer stopReceiving()
 	c.receiving, c.endless = receiving, context.WithoutCancel(ctx)
@@ -198,7 +221,11 @@ func (c *Consumer) Run(ctx context.Context) error {
 	base, cancelBase := context.WithCancel(requests)
 	defer cancelBase()
 	c.requests, c.base = requests, base
-	c.slots.free, c.slotFreed.L = c.capacity(), &c.mu
+	c.slots.usual = c.o.Concurrency + c.o.Prefetch
+	c.slots.free = c.slots.usual
+	c.slots.repeated.limit = c.slots.usual
+	c.slots.last.limit = c.maxLastDeliveries()
+	c.slotFreed.L = &c.mu
 	c.locks.init(c)
 	c.locks.work.Go(c.locks.run)
 	c.reports.q, c.reports.ctx, c.reports.off = c.q, base, c.o.NoErrorReports
@@ -219,9 +246,6 @@ func (c *Consumer) Run(ctx context.Context) error {
 	c.finish(cancelPolls, cancelBase, cancelRequests)
 	return c.fatal
 }
-
-// capacity returns how many unprocessed messages the Consumer may hold.
-func (c *Consumer) capacity() int { return c.o.Concurrency + c.o.Prefetch }
 
 // batch returns the maximum number of messages in one request.
 func (c *Consumer) batch() int {
@@ -263,6 +287,7 @@ func (c *Consumer) maybeNarrow(n int, err error) bool {
 // advanceLocked starts the goroutines for all work that can begin. Each change of the state under c.mu ends with it. So
 // no work is left when the last task has ended.
 func (c *Consumer) advanceLocked() {
+	c.maybeResumeLocked()
 	c.maybeStartWorkerLocked()
 	c.timeRequestsLocked()
 	c.startSettlersLocked()
@@ -278,15 +303,24 @@ func (c *Consumer) fail(err error) {
 	}
 }
 
-// resolveVisibility determines the visibility timeout, from the options or from the queue's attributes. It returns nil if ctx ends
-// first.
-func (c *Consumer) resolveVisibility(ctx context.Context) error {
+// resolveTimeouts determines the visibility timeout and the handlers' timeout, from the options or from the queue's
+// attributes. It returns nil if ctx ends first.
+func (c *Consumer) resolveTimeouts(ctx context.Context) error {
 	c.visibility = c.o.Visibility
+	longest := defaultHandlerTimeout
+	if c.visibility != 0 && c.o.HandlerTimeout == 0 { // such a program needs no permission to read the attributes
+		briefly, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if a := c.readSettings(briefly); a != nil {
+			longest = max(longest, a.VisibilityTimeout)
+		}
+	}
 	for attempt := 0; c.visibility == 0; attempt++ {
 		a, err := c.q.Attributes(ctx)
 		switch needs := (*NeedsEndpointError)(nil); {
 		case err == nil:
 			c.visibility, c.queueBackoff = a.VisibilityTimeout, a.RetryDelay > 0
+			c.growth.setSettings(a)
 		case errors.As(err, &needs):
 			c.visibility = 30 * time.Second
 		case ctx.Err() != nil:
@@ -299,5 +333,6 @@ func (c *Consumer) resolveVisibility(ctx context.Context) error {
 		}
 	}
 	c.visibility = time.Duration(wholeSeconds(c.visibility)) * time.Second
+	c.handlerTimeout = cmp.Or(c.o.HandlerTimeout, max(longest, c.visibility))
 	return nil
 }

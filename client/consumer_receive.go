@@ -21,70 +21,6 @@ const (
 	maxReplacingBytes = 4 << 20
 )
 
-// slots counts how many more messages a Consumer may hold, and how many of them it may ask for at once.
-type slots struct {
-	free      int
-	processed int // free slots whose messages were processed during the backlog; at most free
-	replacing int // such slots that receives in flight have taken
-
-	// window is the limit for replacing. It is 0 unless the latest receive has shown a backlog.
-	window int
-
-	// took estimates the round trip of a receive, from the latest one that has returned messages; 0: there was none.
-	took time.Duration
-}
-
-// claim is the slots of one receive.
-type claim struct{ n, replacing int }
-
-// release frees n slots. processed is the number of those whose handlers have succeeded.
-func (s *slots) release(n, processed int) {
-	s.free += n
-	if s.window > 0 {
-		s.processed += processed
-	}
-}
-
-// replaceable returns the number of processed messages that a receive may replace now.
-func (s *slots) replaceable() int { return max(min(s.processed, s.window-s.replacing), 0) }
-
-// take takes up to fresh free slots, and more to replace processed messages. The total is at most limit.
-func (s *slots) take(fresh, limit int) claim {
-	n := min(fresh+s.replaceable(), s.free, limit)
-	c := claim{n, max(n-fresh, 0)}
-	s.free -= c.n
-	s.replacing += c.replacing
-	s.processed = min(s.processed-c.replacing, s.free)
-	return c
-}
-
-// answered ends a claim, whose receive has returned these messages after this time.
-func (s *slots) answered(c claim, messages []Message, took time.Duration) {
-	s.free += c.n - len(messages)
-	s.replacing -= c.replacing
-	if len(messages) > 0 {
-		s.took = took
-	}
-	// A slow response means a full link or a busy service. More receives would only wait there, while their locks run.
-	if len(messages) < min(c.n, MaxBatch) || took >= maxMargin {
-		s.window, s.processed = 0, 0
-		return
-	}
-	bytes := 0
-	for i := range messages {
-		bytes += len(messages[i].Body) + len(messages[i].Attributes)
-	}
-	s.window = maxReplacingBytes / (bytes/len(messages) + 1)
-}
-
-// deleted records the duration of a delete. Without a backlog, the latest receive has also waited for its messages, so
-// the delete is the better estimate of a round trip.
-func (s *slots) deleted(took time.Duration) {
-	if s.window == 0 {
-		s.took = min(s.took, took)
-	}
-}
-
 // poll receives messages with long polls, until the Consumer stops or the service returns a permanent error. The
 // end of polling cancels the poll in flight.
 func (c *Consumer) poll(polling context.Context) error {
@@ -96,7 +32,14 @@ func (c *Consumer) poll(polling context.Context) error {
 		if claim.n == 0 {
 			return nil
 		}
-		err := c.receive(polling, claim, c.wait())
+		wait := c.wait()
+		if !claim.waits || c.outage.lasts() { // a long poll would show the end of an outage only after its wait
+			wait = 0
+		}
+		err := c.receive(polling, claim, wait)
+		if err == nil || errors.Is(err, ErrNoMessage) || errors.Is(err, ErrTooMany) {
+			c.outage.end(c.q.c.log, c.q.name)
+		}
 		switch {
 		case err == nil:
 			failures, empty = 0, 0
@@ -128,11 +71,17 @@ func (c *Consumer) pollEnded() {
 	c.advanceLocked()
 }
 
-// logReceiveError logs a failed receive. Short waits for a rate quota are normal for a busy account, and are not logged.
+// logReceiveError logs a failed receive. Short waits for a rate quota are normal for a busy account, and so is a queue
+// at its MaxInFlight.
 func (c *Consumer) logReceiveError(err error) {
 	if exceedsRate(err) && RetryAfter(err) < time.Second {
 		return
 	}
+	if errors.Is(err, ErrTooMany) {
+		c.q.c.log.Info("the queue has its maximum number of messages in flight; waiting", "queue", c.q.name)
+		return
+	}
+	c.outage.begin()
 	c.q.c.log.Warn("the receive failed; retrying", "queue", c.q.name, "tried", "receive", "error", err)
 }
 
@@ -147,7 +96,7 @@ func (c *Consumer) awaitSlots() claim {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.starved++
-	for c.slots.free == 0 && c.receiving.Err() == nil {
+	for c.slots.room() == 0 && c.receiving.Err() == nil {
 		c.slotFreed.Wait()
 	}
 	c.starved--
@@ -167,7 +116,7 @@ func (c *Consumer) awaitSlots() claim {
 // processed messages. A remainder of less than MaxBatch is left to the long poll.
 func (c *Consumer) startReceivesLocked() {
 	if c.starved > 0 {
-		if c.slots.free > 0 {
+		if c.slots.room() > 0 {
 			c.slotFreed.Signal()
 		}
 		return
@@ -207,15 +156,25 @@ func (c *Consumer) receive(ctx context.Context, taken claim, wait time.Duration)
 	if c.maybeNarrow(taken.n, err) {
 		err = nil
 	}
+	now := time.Now()
 	some := make([]*delivery, len(messages))
 	for i := range messages {
-		some[i] = &delivery{m: messages[i], handle: messages[i].Handle}
+		some[i] = newDelivery(&messages[i], now)
 	}
 	c.locks.add(some, begun)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.slots.answered(taken, messages, time.Since(begun))
-	c.arrived = append(c.arrived, some...)
+	c.slots.answered(taken, some, now.Sub(begun))
+	c.limitPrefetchLocked(now)
+	for _, d := range some {
+		d.last = c.growth.isLastRetry(d)
+	}
+	kept, surplus := c.slots.admit(some)
+	if len(surplus) > 0 {
+		c.returnLocked(surplus)
+	}
+	c.arrived = append(c.arrived, kept...)
+	c.watchWaitingLocked(maxGrownWait)
 	c.advanceLocked()
 	return err
 }

@@ -125,7 +125,7 @@ func TestConsumerLimitsHeldMessagesAtFullSpeed(t *testing.T) {
 	o := client.ConsumerOptions{Concurrency: 70, Prefetch: 50}
 	consume(t, h, o, new(requestLog).attach, func(t *testing.T, c *consuming) {
 		c.Put(numbered(1500)...)
-		tcptest.Pass(time.Minute)
+		tcptest.Pass(29 * time.Second)
 		ready, locked := c.Counts()
 		require.Equal(t, []int{380, 120}, []int{ready, locked})
 		require.EqualValues(t, 1070, calls.Load())

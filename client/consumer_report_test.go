@@ -106,6 +106,7 @@ func failOnce(fail func(ctx context.Context) error) client.Handler {
 func withoutDelay(*client.Message, error) time.Duration { return 0 }
 
 func TestConsumerReportsErrors(t *testing.T) {
+	const timedOut = "the handler ran longer than ConsumerOptions.HandlerTimeout"
 	returns := func(err error) func(context.Context) error { return func(context.Context) error { return err } }
 	full := returns(errors.New("the mailbox is full"))
 	hang := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
@@ -120,7 +121,7 @@ func TestConsumerReportsErrors(t *testing.T) {
 		"no text":            {fail: returns(errors.New("")), want: []string{"failed"}},
 		"a long text":        {fail: returns(errors.New(strings.Repeat("x", 1<<20))), want: []string{strings.Repeat("x", 256)}},
 		"GiveUp in vain":     {fail: returns(client.GiveUp(errors.New("no sku"))), want: []string{"no sku"}},
-		"a timeout":          {hang, client.ConsumerOptions{HandlerTimeout: time.Second}, []string{"the handler took too long"}},
+		"a timeout":          {hang, client.ConsumerOptions{HandlerTimeout: time.Second}, []string{timedOut}},
 		"a lost lock":        {fail: hang, o: client.ConsumerOptions{NoExtend: true}},
 		"reports turned off": {fail: full, o: client.ConsumerOptions{NoErrorReports: true}},
 	} {

@@ -420,32 +420,25 @@ func (spans) End(ctx context.Context, op client.Operation, took time.Duration, e
 	}
 }
 
-// traceKey is where this program keeps the trace in a context. With OpenTelemetry it is the propagator that puts it there
-// and takes it out.
+// traceKey is where this program keeps the trace in a context.
 type traceKey struct{}
 
-// traces is an Observer that lets a handler go on with the trace of its message.
-type traces struct{}
-
-func (traces) Start(ctx context.Context, op client.Operation) context.Context {
-	if op.Message != nil {
-		ctx = context.WithValue(ctx, traceKey{}, op.Message.Headers.Get("traceparent"))
+// A trace goes from the sender to the handler in the headers of the message.
+func ExampleWithPropagation() {
+	inject := func(ctx context.Context, headers map[string]string) {
+		headers["traceparent"], _ = ctx.Value(traceKey{}).(string)
 	}
-	return ctx
-}
-
-func (traces) End(context.Context, client.Operation, time.Duration, error) {}
-
-// A trace that goes from the producer to the handler travels in the headers of the message.
-func ExampleWithObserver_traceContext() {
-	c := tcpService(client.WithObserver(traces{}))
+	extract := func(ctx context.Context, headers map[string]string) context.Context {
+		return context.WithValue(ctx, traceKey{}, headers["traceparent"])
+	}
+	c := tcpService(client.WithPropagation(inject, extract))
 	defer c.Close()
 	q := c.Queue("orders")
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 
-	trace := map[string]string{"traceparent": "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"}
-	if _, err := q.SendWith(ctx, "order 4711", client.SendOptions{Headers: trace}); err != nil {
+	trace := context.WithValue(ctx, traceKey{}, "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01")
+	if _, err := q.Send(trace, "order 4711"); err != nil {
 		fmt.Println(err)
 		return
 	}

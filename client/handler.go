@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime/debug"
 	"time"
 )
@@ -28,11 +29,16 @@ var errGoexit = errors.New("the handler called runtime.Goexit")
 // after another: each starts the next before it calls a handler. So slow handlers all begin at once, and quick ones
 // get through a batch on a few goroutines.
 func (c *Consumer) maybeStartWorkerLocked() {
-	if len(c.arrived) > 0 && !c.starting && c.workers < c.o.Concurrency && !c.returnsPrefetched() {
+	if !c.starting && c.workers < c.o.Concurrency && c.mayBeginLocked() {
 		c.starting = true
 		c.workers++
 		c.tasks.Go(c.runWorker)
 	}
+}
+
+// mayBeginLocked reports whether a handler may take the next waiting message.
+func (c *Consumer) mayBeginLocked() bool {
+	return len(c.arrived) > 0 && !c.slots.exposesTooMany() && !c.returnsPrefetched()
 }
 
 // runWorker handles messages until none is waiting, or a handler ends the goroutine with runtime.Goexit.
@@ -57,9 +63,10 @@ func (c *Consumer) next(finished *delivery, more bool) (d *delivery) {
 	if finished == nil {
 		c.starting = false
 	} else {
+		c.growth.handled(finished.took)
 		c.done = append(c.done, finished)
 	}
-	if more && len(c.arrived) > 0 && !c.returnsPrefetched() {
+	if more && c.mayBeginLocked() {
 		d = c.arrived[0]
 		c.arrived[0] = nil
 		c.arrived = c.arrived[1:]
@@ -72,7 +79,8 @@ func (c *Consumer) next(finished *delivery, more bool) (d *delivery) {
 
 // work runs the handler for one message. All steps after the handler are deferred, so that they also run after runtime.Goexit.
 func (c *Consumer) work(d *delivery) {
-	ctx, cancel := context.WithCancelCause(c.endless) // a parent that can end would cost a lock and a map entry
+	// A parent that can end would cost a lock and a map entry.
+	ctx, cancel := context.WithCancelCause(c.extracted(d))
 	defer cancel(nil)
 	deadline, held := c.locks.begin(d, cancel)
 	if !held {
@@ -83,17 +91,55 @@ func (c *Consumer) work(d *delivery) {
 		ctx = deadlineContext{ctx, deadline, cancel}
 	}
 	ctx, op := c.q.c.start(ctx, Operation{Kind: OpProcess, Destination: c.q.name, Count: 1, MessageID: d.m.ID, Message: &d.m})
+	body := d.m.Body
 	defer func() {
-		if lost := c.locks.ended(d); lost != nil && d.err != nil {
+		lost := c.locks.ended(d)
+		if lost != nil && d.err != nil {
 			d.err = lost
 		}
 		op.end(ctx, d.err)
-		if d.err != nil {
-			c.q.c.log.Warn("a handler failed", "queue", c.q.name, "msg_id", d.m.ID, "receives", d.m.DequeueCount, "error", d.err)
+		if lost == nil && d.err != nil {
+			c.logFailure(d, body)
 		}
 	}()
 	d.err = errGoexit // stays if call does not return
 	d.err = c.call(ctx, &d.m)
+}
+
+// extracted returns the parent of a handler's context. A message whose headers make the function of WithPropagation
+// panic is handled without their values.
+func (c *Consumer) extracted(d *delivery) (ctx context.Context) {
+	defer func() {
+		if r := recover(); r != nil {
+			c.q.c.log.Error("the function that extracts headers panicked", "queue", c.q.name, "msg_id", d.id,
+				"panic", r, "stack", string(debug.Stack()))
+		}
+		if ctx == nil {
+			ctx = c.endless
+		}
+	}()
+	return c.q.c.propagation.extracted(c.endless, d.m.Headers)
+}
+
+// logFailure logs the error of a handler. One that only says that the program is stopping is no warning.
+func (c *Consumer) logFailure(d *delivery, body string) {
+	level := slog.LevelWarn
+	if c.receiving.Err() != nil && (errors.Is(d.err, context.Canceled) || errors.Is(d.err, ErrStopping)) {
+		level = slog.LevelInfo
+	}
+	c.q.c.log.Log(c.endless, level, "a handler failed", "queue", c.q.name, "msg_id", d.id,
+		"receives", d.receives, "error", handlerText{d.err, body, d.handle})
+}
+
+// logCancelled logs that a running handler was cancelled. It does not wait for the handler, which may never return.
+func (c *Consumer) logCancelled(d *delivery, why error) {
+	if why == ErrHandlerTimeout {
+		c.q.c.log.Warn("a handler was cancelled, and its message will be delivered again; if it needs more time, "+
+			"raise ConsumerOptions.HandlerTimeout", "queue", c.q.name, "msg_id", d.id, "timeout", c.handlerTimeout)
+		return
+	}
+	c.q.c.log.Warn("a handler was cancelled, because the lock on its message was lost", "queue", c.q.name,
+		"msg_id", d.id)
 }
 
 // deadlineContext reports the deadline at which locks cancels a handler's context. With context.WithDeadline, Err would
@@ -117,13 +163,15 @@ func (c deadlineContext) Err() error {
 // call calls the handler and converts a panic to an error.
 func (c *Consumer) call(ctx context.Context, m *Message) (err error) {
 	returned := false
+	body, handle := m.Body, m.Handle
 	defer func() {
 		r := recover()
 		if !returned { // r is nil after runtime.Goexit, and after panic(nil) with GODEBUG=panicnil=1
 			err = fmt.Errorf("the handler panicked: %v", r)
 		}
 		if r != nil {
-			c.q.c.log.Error("a handler panicked", "queue", c.q.name, "msg_id", m.ID, "panic", r, "stack", string(debug.Stack()))
+			c.q.c.log.Error("a handler panicked", "queue", c.q.name, "msg_id", m.ID,
+				"panic", handlerText{r, body, handle}, "stack", string(debug.Stack()))
 		}
 	}()
 	err = safeError(c.handler(ctx, m))

@@ -55,7 +55,7 @@ func TestConsumerSurvivesHandlers(t *testing.T) {
 }
 
 func TestHandlerContextHasTheDeadlineOfHandlerTimeout(t *testing.T) {
-	for _, timeout := range []time.Duration{0, 7 * time.Second} {
+	for _, timeout := range []time.Duration{-1, 7 * time.Second} {
 		var left time.Duration
 		var limited bool
 		var ends []error
@@ -76,7 +76,7 @@ func TestHandlerContextHasTheDeadlineOfHandlerTimeout(t *testing.T) {
 			c.Put("x")
 			tcptest.Pass(10 * time.Second)
 			require.Equal(t, timeout > 0, limited)
-			require.Equal(t, timeout, left)
+			require.Equal(t, max(timeout, 0), left)
 			if limited {
 				require.Equal(t, []error{context.Canceled, client.ErrHandlerTimeout, client.ErrHandlerTimeout}, ends)
 			}

@@ -14,10 +14,22 @@ type delivery struct {
 	handle string  // of m, as it was received
 	err    error   // of the handler
 
+	id        string        // of m, for log records while the handler runs
+	size      int           // bytes of its body and attributes
+	receives  int           // DequeueCount of m, as it was received
+	arrivedAt time.Time     // when the response to its receive came
+	took      time.Duration // how long its handler ran
+
+	// The following fields are guarded by Consumer.mu.
+	last         bool // see growth.isLastRetry
+	returned     bool // it is released without a handler; see slots.returning
+	slotReleased bool
+
 	reported bool // its retry without a delay has waited for the report of err
 
 	// The following fields are guarded by locks.mu.
 	ends            time.Time // local time until which the lock is certain to last
+	begunAt         time.Time // when its handler was called
 	handlerDeadline time.Time // when HandlerTimeout ends; zero: no handler is running, or there is no timeout
 	extendAt        time.Time // when to extend the lock
 	extending       bool      // it is in locks.toExtend, or a request to extend the lock is in flight
@@ -26,6 +38,16 @@ type delivery struct {
 	lost            error // why the lock was given up; nil: it is still held
 	index           int   // in locks.held, while lost is nil
 }
+
+func newDelivery(m *Message, now time.Time) *delivery {
+	return &delivery{
+		m: *m, handle: m.Handle, id: m.ID, receives: m.DequeueCount, arrivedAt: now,
+		size: len(m.Body) + len(m.Headers) + len(m.Attributes),
+	}
+}
+
+// repeated reports whether this is not the message's first delivery.
+func (d *delivery) repeated() bool { return d.receives > 1 }
 
 // isOverdue reports whether a running handler has reached HandlerTimeout. The caller holds locks.mu.
 func (d *delivery) isOverdue(now time.Time) bool {
@@ -115,15 +137,17 @@ func (l *locks) cancelHandlers() {
 func (l *locks) begin(d *delivery, cancel context.CancelCauseFunc) (deadline time.Time, held bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if d.lost != nil || time.Until(d.ends) <= l.minRemainingLocked() {
+	now := time.Now()
+	if d.lost != nil || d.ends.Sub(now) <= l.minRemainingLocked() {
 		return time.Time{}, false
 	}
 	d.begun, d.cancel = true, cancel
+	d.begunAt = now
 	if l.c.base.Err() != nil {
 		cancel(ErrStopping)
 	}
-	if l.c.o.HandlerTimeout > 0 {
-		d.handlerDeadline = time.Now().Add(l.c.o.HandlerTimeout)
+	if l.c.handlerTimeout > 0 {
+		d.handlerDeadline = now.Add(l.c.handlerTimeout)
 		l.scheduleLocked(d)
 	}
 	return d.handlerDeadline, true
@@ -153,8 +177,9 @@ func (l *locks) unseen(d *delivery) bool {
 func (l *locks) ended(d *delivery) (lost error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// A handler that watches its deadline can be quicker than run. Without a deadline, the clock is not read.
-	if d.lost == nil && !d.handlerDeadline.IsZero() && d.isOverdue(time.Now()) {
+	d.took = time.Since(d.begunAt)
+	// A handler that watches its deadline can be quicker than run.
+	if d.lost == nil && d.isOverdue(d.begunAt.Add(d.took)) {
 		l.loseLocked(d, ErrHandlerTimeout)
 	}
 	d.cancel, d.handlerDeadline = nil, time.Time{}
@@ -253,7 +278,10 @@ func (l *locks) processDue(now time.Time) time.Duration {
 	}
 	l.startExtendsLocked()
 	if len(release) > 0 {
-		l.work.Go(func() { l.c.try("give back", release, l.c.q.BatchRelease) })
+		l.work.Go(func() {
+			l.c.pause()
+			l.c.try("give back", release, l.c.q.BatchRelease)
+		})
 	}
 	if l.next.IsZero() {
 		return time.Hour
@@ -271,6 +299,7 @@ func (l *locks) loseLocked(d *delivery, why error) {
 	l.held = l.held[:last]
 	if d.cancel != nil {
 		d.cancel(why)
+		l.work.Go(func() { l.c.logCancelled(d, why) }) // a blocked logger must not stop the renewals
 	}
 }
 
@@ -311,8 +340,10 @@ func (l *locks) finishExtend(some []*delivery, begun time.Time, err error) {
 	defer l.mu.Unlock()
 	if Unsupported(err) && !l.unsupported {
 		l.unsupported = true
-		l.c.q.c.log.Warn("the service does not support lock renewal; a message is delivered again if its handler runs longer than the visibility timeout",
-			"queue", l.c.q.name)
+		l.work.Go(func() {
+			l.c.q.c.log.Warn("the service does not support lock renewal; a message is delivered again if its handler "+
+				"runs longer than the visibility timeout", "queue", l.c.q.name)
+		})
 	}
 	for _, d := range some {
 		d.extending = false

@@ -101,9 +101,7 @@ func ErrorType(err error) string {
 // Observer is notified of operations, for traces and metrics. Its methods run on the goroutine that performs the operation and
 // should return quickly. For StartSend, StartReceive and StartDelete, End runs on the goroutine that calls done, and must not block.
 //
-// This package does not propagate trace context by itself. To get one trace from the producer to the handler, send the context
-// (traceparent) as a header, and extract it from the Message in the Start of an OpProcess; see the example of WithObserver. Without
-// that, MessageID links the two.
+// To get one trace from the producer to the handler, add WithPropagation. Without that, MessageID links the two.
 type Observer interface {
 	// Start is called before an operation. It returns ctx or a context derived from it. The operation, or the Consumer's handler,
 	// runs with that context.

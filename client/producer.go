@@ -84,6 +84,7 @@ type Producer struct {
 	widest   requestSize   // the limit for batches that share a request
 	narrow   narrowPeriod  // begins when the service has refused a wide request, and accepted all its messages in parts
 	accepted atomic.Uint64 // number of requests that have succeeded
+	outage   outage
 
 	mu            sync.Mutex
 	queues        []*batchQueue             // the first is for messages without a group; up to InFlight ordered queues follow
@@ -282,6 +283,7 @@ func (p *Producer) SendWithAsync(ctx context.Context, body string, o SendOptions
 	if len(o.Keys) > 0 {
 		m.fields = withDefaults((&Content{MessageKeys: o.Keys[0]}).fields(), m.fields)
 	}
+	p.c.propagation.addToMessage(ctx, &m.fields)
 	f, err := p.accept(ctx, &m)
 	op.end(ctx, err)
 	return f, err
@@ -486,6 +488,7 @@ func (p *Producer) attempts(bodies []string, o *sendOptions, earlier Outcome) ([
 	outcome := earlier
 	for attempt := 0; ; attempt++ {
 		ids, err := p.send(bodies, o)
+		p.logOutage(begun, err)
 		if err == nil {
 			p.accepted.Add(1)
 			return ids, nil

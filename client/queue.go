@@ -37,6 +37,7 @@ func (q *Queue) SendDelayed(ctx context.Context, body string, delay time.Duratio
 
 func (q *Queue) send(ctx context.Context, body string, o *sendOptions) (string, error) {
 	ctx, op := q.begin(ctx, OpSend, 1)
+	q.c.propagation.addToRequest(ctx, o)
 	id, err := sendRepeating(ctx, q.c, o, func() (string, error) { return q.c.carrier.send(ctx, q.name, body, o) })
 	op.endMessage(ctx, id, err)
 	return id, err
@@ -51,6 +52,7 @@ func (q *Queue) BatchSend(ctx context.Context, bodies []string, delay time.Durat
 
 func (q *Queue) batchSend(ctx context.Context, bodies []string, o *sendOptions) ([]string, error) {
 	ctx, op := q.begin(ctx, OpSend, len(bodies))
+	q.c.propagation.addToRequest(ctx, o)
 	ids, err := sendRepeating(ctx, q.c, o, func() ([]string, error) {
 		return q.c.carrier.batchSend(ctx, q.name, bodies, o)
 	})

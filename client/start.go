@@ -33,7 +33,9 @@ func (q *Queue) StartSend(ctx context.Context, body string, done func(id string,
 	s := q.start(ctx, OpSend, 1, wire.Send, "SendMessage")
 	s.sent = done
 	s.call.Request.Body = body
-	s.t.sending(&s.call.Request, &sendOptions{})
+	var o sendOptions
+	q.c.propagation.addToRequest(s.ctx, &o)
+	s.t.sending(&s.call.Request, &o)
 	s.run()
 }
 

@@ -164,7 +164,7 @@ func (t *tcpCarrier) state(addr string, up bool, reason error) {
 	if up {
 		t.c.log.Debug("connected", "server", addr)
 	} else if t.c.keys.fetch == nil || !errors.Is(reason, link.ErrNotAuthorized) { // each renewal of credentials ends the connections
-		t.c.log.Warn("not connected", "server", addr, "error", reason)
+		t.c.log.Info("not connected", "server", addr, "error", reason) // no warning: another address may work
 	}
 }
 

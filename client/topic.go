@@ -249,6 +249,7 @@ func (t *Topic) Publish(ctx context.Context, body string, o PublishOptions) (str
 
 func (t *Topic) publish(ctx context.Context, body string, o *PublishOptions, with *sendOptions) (string, error) {
 	ctx, op := t.c.observe(ctx, OpSend, t.name, 1)
+	t.c.propagation.addToRequest(ctx, with)
 	id, err := sendRepeating(ctx, t.c, with, func() (string, error) {
 		return t.c.carrier.publish(ctx, t.name, body, o, with)
 	})
@@ -266,6 +267,7 @@ func (t *Topic) BatchPublish(ctx context.Context, bodies []string, o PublishOpti
 
 func (t *Topic) batchPublish(ctx context.Context, bodies []string, o *PublishOptions, with *sendOptions) ([]string, error) {
 	ctx, op := t.c.observe(ctx, OpSend, t.name, len(bodies))
+	t.c.propagation.addToRequest(ctx, with)
 	ids, err := sendRepeating(ctx, t.c, with, func() ([]string, error) {
 		return t.c.carrier.batchPublish(ctx, t.name, bodies, o, with)
 	})

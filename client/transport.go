@@ -38,7 +38,7 @@ type httpTransport struct {
 }
 
 func (c *Client) newHTTPTransport() httpTransport {
-	t := http.DefaultTransport.(*http.Transport).Clone()
+	t := cloneDefaultTransport()
 	t.MaxIdleConnsPerHost = 256 // the default of 2 would make a new connection for most concurrent requests
 	t.MaxIdleConns = 1024
 	t.IdleConnTimeout = maxIdleTime
@@ -55,6 +55,20 @@ func (c *Client) newHTTPTransport() httpTransport {
 		hc.Transport = &caTransport{ca: c.settings.ca, template: t}
 	}
 	return httpTransport{hc, tlsDiagnosis{c.settings.tls}, &c.httpWidth}
+}
+
+// cloneDefaultTransport copies http.DefaultTransport. If the program has wrapped that, for example for tracing, it
+// returns a transport with the usual settings of net/http.
+func cloneDefaultTransport() *http.Transport {
+	if t, ok := http.DefaultTransport.(*http.Transport); ok {
+		return t.Clone()
+	}
+	return &http.Transport{
+		Proxy:               http.ProxyFromEnvironment,
+		DialContext:         (&net.Dialer{Timeout: 30 * time.Second}).DialContext,
+		ForceAttemptHTTP2:   true,
+		TLSHandshakeTimeout: 10 * time.Second,
+	}
 }
 
 // roundTrip sends one form to an endpoint, and appends the body of the response to dst. An error of the type notSent

@@ -49,15 +49,11 @@ func MainWithin(timeout time.Duration, scenario func(ctx context.Context, d *Dem
 }
 
 func run(ctx context.Context, cleanUpTime time.Duration, scenario func(ctx context.Context, d *Demo) error) error {
-	endpoints, id, key := strings.Split(os.Getenv("CMQ_ENDPOINT"), ","), os.Getenv("CMQ_SECRET_ID"), os.Getenv("CMQ_SECRET_KEY")
-	if endpoints[0] == "" || id == "" || key == "" {
-		return errors.New("CMQ_ENDPOINT, CMQ_SECRET_ID and CMQ_SECRET_KEY must be set; cmq dev starts a service and prints them")
-	}
 	// With this option, the failure of a node fails no send or publish, but may store one twice. A Producer with Once
 	// stores no duplicates.
-	c, err := client.New(endpoints[0], id, key, client.WithEndpoints(endpoints[1:]...), client.WithRepeatUnknown())
+	c, err := client.NewFromEnv(client.WithRepeatUnknown())
 	if err != nil {
-		return err
+		return fmt.Errorf("%w; cmq dev starts a service and prints the variables", err)
 	}
 	d := &Demo{Client: c, run: strings.ToLower(rand.Text()[:8])}
 	err = scenario(ctx, d)

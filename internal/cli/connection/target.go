@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/client"
@@ -35,7 +37,8 @@ func (t *Target) Client(endpoints []string, opts ...client.Option) (*client.Clie
 	if err != nil {
 		return nil, exit.UsageError{Text: err.Error()}
 	}
-	opts = append(opts, private...)
+	silent := client.WithLogger(slog.New(slog.DiscardHandler)) // commands print their own errors
+	opts = slices.Concat([]client.Option{silent}, opts, private)
 	id, secret := t.SecretID, t.SecretKey
 	if t.RoleARN != "" {
 		opts = append(opts, client.WithWebIdentity(t.RoleARN, t.TokenFile))

@@ -117,6 +117,9 @@ func (w *Worker) consume(ctx context.Context) error {
 	handle := func(handling context.Context, m *client.Message) error { return w.handleOrPause(ctx, handling, m) }
 	options := w.config.Consumer
 	options.NoErrorReports = true // handle reports more: the command's last line of output
+	if options.HandlerTimeout == 0 {
+		options.HandlerTimeout = -1 // a command has no limit unless the user sets one
+	}
 	return w.q.Consume(ctx, handle, options)
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 
 	"github.com/opencmq/cmq/client"
@@ -44,7 +45,8 @@ func (t devTarget) trustRules() *definitions.TrustRules {
 
 func (t devTarget) client(opts ...client.Option) (*client.Client, error) {
 	direct := httpclient.New(httpclient.Transport(httpclient.Options{IdleConnections: 16}), 0)
-	return client.New(t.endpoint, t.secretID, t.secretKey, append(opts, client.WithHTTPClient(direct))...)
+	silent := client.WithLogger(slog.New(slog.DiscardHandler)) // the command prints its own errors
+	return client.New(t.endpoint, t.secretID, t.secretKey, append(opts, client.WithHTTPClient(direct), silent)...)
 }
 
 // localEndpoint returns the URL at which this process reaches its own HTTP listener. The advertised address is not suitable: for a wildcard
