@@ -103,8 +103,9 @@ programs: ## the integration tests of commands, real processes and CMQ's SDKs
 storage: ## the integration tests of stored data: the directories of all releases, full disks and an upgrade
 	$(INTEGRATION_TEST) $(STORAGE)
 
-aws: ## the tests with the AWS SDK for Go
+aws: ## the tests with the AWS SDK for Go, and the example for OpenTelemetry
 	$(GO) -C test/aws $(GOTEST) -tags integration -count 1 ./...
+	$(GO) -C examples/opentelemetry $(GOTEST) ./...
 
 browser: ## the main end-to-end tests of the web console, in Chromium
 	$(GO) -C test/browser $(GOTEST) -count 1 -parallel 3 .
