@@ -19,10 +19,12 @@ const (
 	runtimeCommands
 )
 
-// runGuideCommand checks that a command of the guide passes a message to its handler.
+const lambdaReference = "docs/reference/lambda.md"
+
+// runGuideCommand checks that a command of the manual passes a message to its handler.
 func (r *consumerRig) runGuideCommand(block int) {
 	r.run("cmq queue create orders; cmq send orders hello")
-	script := codeBlocks(r.t, consumersGuide, "Node.js, Python and Java", runtimeCommands)[block]
+	script := codeBlocks(r.t, lambdaReference, "Node.js, Python and Java", runtimeCommands)[block]
 	require.Equal(r.t, []string{"hello"}, r.consume("orders", script, 1))
 }
 
@@ -56,7 +58,8 @@ func TestLambdaHandlersInPython(t *testing.T) {
 	testLambdaHandlers(r, runtime+"app.handler", runtime+"app.handler", runtime+"app.sns")
 
 	r.run("cmq send orders own")
-	script := strings.ReplaceAll(codeBlocks(t, consumersGuide, "A handler's own calls", 1)[0], "127.0.0.1:7670", r.c.Nodes[0].HTTP)
+	script := codeBlocks(t, lambdaReference, "A handler's own calls", 1)[0]
+	script = strings.ReplaceAll(script, "127.0.0.1:7670", r.c.Nodes[0].HTTP)
 	script += "cmq receive orders --follow --lambda 127.0.0.1:0 --exec '" + runtime + "own_calls.handler'"
 	require.Equal(t, []string{"own"}, r.consume("orders", script, 1))
 }
