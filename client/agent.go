@@ -241,6 +241,21 @@ func (a *Agent) Retry(ctx context.Context, subscriptionID, handle string, d time
 	return a.c.call(ctx, "ChangeSubscriptionMessageVisibility", result.appendTo(params), onlyUnsent, nil)
 }
 
+// RecordResponse stores the beginning of an endpoint's error response, for Topic.Deliveries. Call it before Retry or
+// Finish, with a text that has no credentials. The service keeps 256 bytes. A service that keeps no responses yet locks
+// the message for another 30 s instead.
+func (a *Agent) RecordResponse(ctx context.Context, subscriptionID, handle, text string) error {
+	params := a.params(Param{"subscriptionId", subscriptionID}, Param{"receiptHandle", handle},
+		Param{"visibilityTimeoutMs", "30000"}, Param{"response", text})
+	return a.c.call(ctx, "ChangeSubscriptionMessageVisibility", params, onlyUnsent, nil)
+}
+
+// HurryRetries makes all waiting retries of a subscription due now. An agent calls it when it has seen a new URL.
+func (a *Agent) HurryRetries(ctx context.Context, subscriptionID string) error {
+	params := a.params(Param{"subscriptionId", subscriptionID}, Param{"allRetries", "true"})
+	return a.c.call(ctx, "ChangeSubscriptionMessageVisibility", params, always, nil)
+}
+
 // Release returns a message that the agent has not tried to deliver. The message can be received again at once, and this receive
 // does not count as an attempt.
 func (a *Agent) Release(ctx context.Context, subscriptionID, handle string) error {

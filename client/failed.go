@@ -9,10 +9,13 @@ import (
 type FailedOptions struct {
 	Which  PeekOptions // only its filters are used
 	DryRun bool        // check the permissions and count the messages, but change nothing
+
+	Hurried *int64 // unless it is nil, RedriveFailed adds the number of waiting retries that it has made due
 }
 
 // RedriveFailed makes a subscription deliver its failed messages again, in the order of each group. It returns their
 // number. It may need many requests: after an error, at least that number were redriven, and another call takes the rest.
+// It also makes all waiting retries of the subscription due now.
 //
 // It is an extension of cmq, and needs HTTP.
 func (t *Topic) RedriveFailed(ctx context.Context, subscription string, o FailedOptions) (int64, error) {
@@ -45,12 +48,16 @@ func (t *Topic) changeFailed(ctx context.Context, subscription, state string, o 
 	}
 	for {
 		var out struct {
-			Count int64  `json:"msgCount"`
-			Next  string `json:"nextPosition"`
+			Count   int64  `json:"msgCount"`
+			Next    string `json:"nextPosition"`
+			Hurried int64  `json:"hurriedMsgCount"`
 		}
 		params := look.appendTo(t.params(Param{"subscriptionName", subscription}, Param{"failedMessages", mode}))
 		err = t.c.call(ctx, "SetSubscriptionMessageState", params, retry, &out)
 		n += out.Count
+		if o.Hurried != nil {
+			*o.Hurried += out.Hurried
+		}
 		if err != nil || out.Next == "" {
 			return n, err
 		}

@@ -209,6 +209,9 @@ type SubscriptionTest struct {
 	Took   time.Duration // in whole milliseconds
 	Sent   string        // the request that was sent, without credentials; empty: nothing was sent
 	Advice string        // what to do if the message was not accepted
+
+	Response         string // as in Delivery
+	ResponseWithheld bool   // the error response had a body, but came from a private address
 }
 
 // testTimeout is how much longer than the usual timeout Topic.Test may take.
@@ -230,11 +233,16 @@ func (t *Topic) Test(ctx context.Context, name, body string) (*SubscriptionTest,
 		TookMilliseconds int64  `json:"tookMilliseconds"`
 		Sent             string `json:"sent"`
 		Advice           string `json:"advice"`
+		Response         string `json:"response"`
+		ResponseWithheld bool   `json:"responseWithheld"`
 	}
 	if err := t.c.callFor(ctx, "TestSubscription", params, testTimeout, onlyUnsent, &w); err != nil {
 		return nil, err
 	}
-	return &SubscriptionTest{Taken: w.Taken, Reason: w.Reason, Status: w.Status, Took: time.Duration(w.TookMilliseconds) * time.Millisecond, Sent: w.Sent, Advice: w.Advice}, nil
+	return &SubscriptionTest{
+		Taken: w.Taken, Reason: w.Reason, Status: w.Status, Took: time.Duration(w.TookMilliseconds) * time.Millisecond,
+		Sent: w.Sent, Advice: w.Advice, Response: w.Response, ResponseWithheld: w.ResponseWithheld,
+	}, nil
 }
 
 // Unsubscribe removes a subscription and drops its undelivered messages. It returns ErrNotSubscribed if there is no such

@@ -21,6 +21,15 @@ func MaskURL(address string) string {
 // HasCredentials reports whether a URL contains anything that MaskURL would replace.
 func HasCredentials(address string) bool { return MaskURL(address) != address }
 
+// CredentialsIn returns the parts of a URL that MaskURL replaces, as they are written.
+func CredentialsIn(address string) (list []string) {
+	replaceCredentials(address, func(credential string) string {
+		list = append(list, credential)
+		return credential
+	})
+	return list
+}
+
 // HidePath is MaskURL for a reader who may see only the scheme and the host, because the path or the query of a webhook
 // is often its only credential. If the URL has either, the result is SCHEME://***@HOST/***. The masked user makes nodes
 // and commands of release 0.9.0 refuse to store the result as a URL.

@@ -11,4 +11,7 @@ type DeliveryTestResult struct {
 	Sent     string        // the request with its headers, as far as the owner may see it; empty if nothing was sent
 	Took     time.Duration // time until the response
 	Advice   string        // what the owner can do; empty if the message was accepted
+
+	Response         string `json:",omitempty"` // as in PushAttempt
+	ResponseWithheld bool   `json:",omitempty"` // the error response had a body, but came from a private address
 }

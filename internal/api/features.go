@@ -44,6 +44,10 @@ const FeatureTopicDedupInCluster = ClusterLevel(FeatureTopicDedup)
 // FeatureReportedUnmatched: Publish.ReportUnmatched.
 const FeatureReportedUnmatched = SharedLevel(Level10)
 
+// FeatureDeliveryTools: ChangeFailed.RetriesUpTo, ReplayPage.Resend, ReadTrace.Attempts, and the responses of endpoints
+// in traces.
+const FeatureDeliveryTools = SharedLevel(Level10)
+
 // FeatureTLSByDefault: a certificate alone makes a node require TLS. With older data, tls.required must be written.
 const FeatureTLSByDefault = ClusterLevel(Level10)
 

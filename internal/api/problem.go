@@ -23,7 +23,6 @@ const (
 	ProblemBacklog       Problem = "backlog" // messages wait for another reason, such as a full queue or a rate limit
 	ProblemFailed        Problem = "failed-messages"
 	ProblemLost          Problem = "messages-lost"
-	ProblemNoMatch       Problem = "filter-matches-nothing" // of the messages that the topic's leader has seen
 )
 
 // IsFailure reports whether the problem makes a subscription count as failing. The other problems may be intended.
@@ -64,7 +63,6 @@ func (s *Subscription) Problems(l *Load, queue *QueueLoad, agent Problem) (list 
 	add(ProblemBacklog, len(list) == 0 && l.HasBacklog())
 	add(ProblemFailed, l.FailedMessages > 0)
 	add(ProblemLost, l.RecentlyLost > 0)
-	add(ProblemNoMatch, l.Tally.Filtered > 0 && l.All.Arrived == 0)
 	return list
 }
 

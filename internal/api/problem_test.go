@@ -17,10 +17,10 @@ func TestProblemsOfASubscription(t *testing.T) {
 		"[endpoint-failing groups-blocked]": {Failing: 1, BlockedGroups: 1},
 		"[delivery-blocked]":                {Oldest: old, Failing: 1, Blocked: 1},
 		"[failed-messages messages-lost]":   {FailedMessages: 1, RecentlyLost: 1},
-		"[filter-matches-nothing]":          {Tally: Tally{Filtered: 9}},
 	} {
 		require.Equal(t, want, fmt.Sprint(push.Problems(&load, nil, "")))
 	}
+	require.Empty(t, push.Problems(&Load{Tally: Tally{Filtered: 9}}, nil, ""), "a quiet subscription")
 	require.Equal(t, []Problem{ProblemNoAgent}, push.Problems(&Load{Oldest: old}, nil, ProblemNoAgent))
 
 	toQueue := Subscription{Protocol: ProtocolQueue, Endpoint: "orders"}

@@ -55,6 +55,28 @@ func (t *Topic) CheckReplay(p Protocol, from, now time.Time) *Error {
 	return nil
 }
 
+// CheckResend refuses to resend any message of the topic to the subscription.
+func (t *Topic) CheckResend(s *Subscription) *Error {
+	switch {
+	case t.Rewind == 0:
+		return ErrNoHistory
+	case s.SNS.Confirmation.State != Confirmed:
+		return ErrUnsupported("the subscription gets no messages until the owner of the endpoint confirms it")
+	case s.InOrder() && s.Protocol != ProtocolQueue:
+		return ErrUnsupported("the subscription delivers one message at a time, because it is ordered or has the " +
+			"strategy backoff, so a resent message could hold back all others; rewind it instead")
+	}
+	return nil
+}
+
+// Errors about resending a message.
+var (
+	ErrNotInHistory = ErrNoSuchMessage.Variant("not_in_history",
+		Phrasef("the topic's history has no message with this id; it was published to another topic or before the "+
+			"rewind window, or was deleted"))
+	ErrResendFiltered = ErrUnsupported("the subscription's filters reject this message, so it is not resent")
+)
+
 // Errors about replays.
 var (
 	ErrNoHistory = ErrNotRewindable.Variant("no_history",
@@ -135,7 +157,8 @@ func (c *Replay) tagged(t *Tags) {
 	}
 }
 
-// ReplayPage continues a replay with the messages that the leader has read from the history. Only a leader makes it.
+// ReplayPage continues a replay with the messages that the leader has read from the history. Only a leader makes it,
+// unless it has Resend.
 type ReplayPage struct {
 	Number     uint64 // of the replay
 	From, Next uint64 // the page covers these positions of the history; it applies only to a replay that is at From
@@ -158,6 +181,10 @@ type ReplayPage struct {
 	Sizes   []uint64        // in bytes, for each of Positions
 	First   int64           // the publish time of the replay's first copy, as in Published
 	Earlier []ShardPosition // in lanes of the subscription, the messages below these were published before First
+
+	// Resend gives the subscription the page's only message, apart from any replay and from the order of its group. The
+	// error is ErrNotInHistory if the message has left its position.
+	Resend bool `json:",omitempty"`
 }
 
 // Kind implements Call.
@@ -188,6 +215,9 @@ func (p *ReplayPage) SizeAt(i int) uint64 {
 
 func (p *ReplayPage) wellFormed() bool {
 	n := len(p.Bodies)
+	if p.Resend && n != 1 {
+		return false
+	}
 	return len(p.Positions) == n && len(p.IDs) == n && len(p.Published) == n && len(p.Publications) == n
 }
 
@@ -204,6 +234,7 @@ func (p *ReplayPage) tagged(t *Tags) {
 		}
 	}
 	TagUint(t, 4, FeatureSkippedGroups, &p.Skips)
+	t.Flag(5, FeatureDeliveryTools, &p.Resend)
 }
 
 // tagMaxBlocked visits the optional field MaxBlocked.

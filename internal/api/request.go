@@ -186,7 +186,8 @@ type ChangeVisibility struct {
 	// Uncounted undoes the receive when the lock ends, as Release would.
 	Uncounted bool
 
-	// Failure, unless it is empty, is a handler's error for the traces of the messages. The call then changes no lock.
+	// Failure, unless it is empty, is a handler's error or an endpoint's response, for the traces of the messages. The
+	// call then changes no lock.
 	Failure string
 
 	// Retry says that the consumer has finished with the messages, so their locks only postpone a retry. Fair share
@@ -452,7 +453,8 @@ func WellFormed(call Call) bool {
 	case *Spread:
 		return len(c.Published) == 0 || len(c.Published) == len(c.Bodies)
 	case *ChangeFailed:
-		return c.Action >= RedriveFailed && c.Action <= DeleteWaiting
+		known := c.Action >= RedriveFailed && c.Action <= HurryRetries
+		return known && (c.Action == HurryRetries) == (c.RetriesUpTo != 0)
 	case *ChangeMessage:
 		return c.wellFormed()
 	case *Publish:

@@ -199,6 +199,8 @@ func TaggedFields(t *Tags, call Call) {
 		}
 		TagInt(t, 4, TagOnly, &c.Replay.HistoryBegins)
 		c.Replay.tagMaxBlocked(t, 5)
+	case *ChangeFailed:
+		TagUint(t, 1, FeatureDeliveryTools, &c.RetriesUpTo)
 	case *Replay:
 		c.tagged(t)
 	case *ReplayPage:

@@ -2,7 +2,11 @@ package api
 
 // ReadTrace asks a set for the history of a message in its shards (a linearizable read). Request.Shard is not used. Reply: Payload
 // is a trace.Findings. Sent to the other site, it asks all sets there; see route.siteFindings.
-type ReadTrace struct{ ID MsgID }
+type ReadTrace struct {
+	ID MsgID
+	// Attempts, if it is set, replaces ID. Payload is then an AttemptList. It needs FeatureDeliveryTools.
+	Attempts *AttemptQuery `json:",omitempty"`
+}
 
 // Kind implements Call.
 func (*ReadTrace) Kind() Kind { return KindReadTrace }

@@ -103,6 +103,9 @@ func acceptAddresses(a *app.App, cmd *cobra.Command) {
 
 // withTopicArgument expands one argument that is given in place of TOPIC NAME.
 func withTopicArgument(cmd *cobra.Command, args []string) []string {
+	if len(args) == 2 && len(placeholders(cmd)) == 3 { // TOPIC NAME ID
+		return append(withTopicArgument(cmd, args[:1:1]), args[1])
+	}
 	if len(args) != 1 || kindOfArgument(cmd, 1, 2) != subscriptionName {
 		return args
 	}

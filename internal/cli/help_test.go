@@ -125,7 +125,7 @@ func TestEveryArgumentIsCompletedOrFreeText(t *testing.T) {
 		for _, place := range placeholders(cmd) {
 			parent := cmd.Parent().Name()
 			isNew := parent == "cert" || (place == "NAME" && (cmd.Name() == "create" || cmd.Name() == "add"))
-			isMessage := place == "ID" && slices.Contains([]string{"cmq", "queue", "message"}, parent)
+			isMessage := place == "ID" && slices.Contains([]string{"cmq", "queue", "message", "subscription"}, parent)
 			if !isNew && !isMessage && !slices.Contains(free, place) {
 				assert.NotNil(t, completions{}.argCompleter(cmd, place), "%s of %s", place, cmd.CommandPath())
 			}

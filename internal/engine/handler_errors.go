@@ -32,7 +32,7 @@ func (h *handlerErrors) record(b *broker.Broker, out *broker.Output) {
 	events := out.Events()
 	for i := range events {
 		e := &events[i]
-		if e.Kind != event.HandlerFailed {
+		if e.Kind != event.HandlerFailed || b.Subscriber(e.Shard) != nil { // an endpoint's response is only for traces
 			continue
 		}
 		attributes, _, _ := b.Attributes(e.Shard)

@@ -103,7 +103,9 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 			if ask.Checkpoint != "" {
 				m.beginPage(shard, l)
 			}
-			c.finish(&Result{shard: c.req.Shard, peek: l, displayClock: m.displayClockOf(c.req.Shard)}, nil)
+			r := &Result{shard: c.req.Shard, peek: l, displayClock: m.displayClockOf(c.req.Shard)}
+			r.published = m.b.IsHistory(c.req.Shard) // a resend needs the message as it was published
+			c.finish(r, nil)
 		}
 	})
 }

@@ -58,6 +58,10 @@ func (br *bodyReader) readFirst(results []*Result) int {
 			br.readPeek(r)
 			continue
 		}
+		if r.trace != nil && r.trace.Attempts != nil {
+			r.Reply.Payload = api.Payload(br.cfg.Traces.Attempts(*r.trace))
+			continue
+		}
 		if r.trace != nil {
 			r.Reply.Payload = api.Payload(br.cfg.Traces.Find(*r.trace))
 			continue

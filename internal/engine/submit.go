@@ -150,7 +150,7 @@ func (m *Machine) dispatch(c *Call) {
 			m.transferList(c, call.Max)
 		}
 	case *api.ReadTrace:
-		m.tracer.readTrace(c, call.ID)
+		m.tracer.readTrace(c, call)
 	case *api.ReadForReport:
 		m.recall(c, call)
 	case *api.ReadMeters:
@@ -438,7 +438,7 @@ func (m *Machine) transferList(c *Call, limit int) {
 	r.Reply.Overdue = overdue
 	if moved || !outbox || r.Reply.Overdue > 0 { // the other messages of an outbox are ordinary deliveries, not dead letters
 		r.Reply.Payload = api.Payload(m.deadLetterReasons(r.shard, moved, a.DeadLetter, dead))
-	} else if len(dead) > 0 && dead[0].Lane != 0 { // an outbox has no other group lane than that of its replays
+	} else if len(dead) > 0 && dead[0].Lane != 0 { // the group lanes of an outbox have only copies from the history
 		r.Reply.Payload = api.Payload(api.TransferListInfo{Replayed: true})
 	}
 	c.finish(r, nil)

@@ -72,11 +72,12 @@ func (tr *tracer) traceTime() int64 {
 }
 
 // readTrace answers with the events of a message, after a linearizable read. The trace index is read off the loop.
-func (tr *tracer) readTrace(c *Call, id api.MsgID) {
+func (tr *tracer) readTrace(c *Call, call *api.ReadTrace) {
 	tr.cfg.Read(c.unlessFailed(func() {
 		tr.cfg.Traces.Seal()
 		c.finish(&Result{trace: &trace.Query{
-			ID: id, Set: tr.cfg.Set, Applied: tr.lastTraced(), Now: tr.displayClock().At(tr.now), Nodes: tr.cfg.Holders(),
+			ID: call.ID, Set: tr.cfg.Set, Applied: tr.lastTraced(), Now: tr.displayClock().At(tr.now),
+			Nodes: tr.cfg.Holders(), Attempts: call.Attempts,
 		}}, nil)
 	}))
 }

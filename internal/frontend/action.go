@@ -62,6 +62,7 @@ const (
 	TestSubscription            // extension
 	TestFilterPolicy            // extension
 	GetSubscriptionHistory      // extension
+	ListSubscriptionDelivery    // extension
 	PeekSubscriptionMessage     // extension
 	SetSubscriptionMessageState // extension
 	RewindSubscription          // extension
@@ -134,6 +135,7 @@ var actions = [ActionEnd]struct {
 	TestSubscription:                    {"TestSubscription", api.ErrInternal},
 	TestFilterPolicy:                    {"TestFilterPolicy", api.ErrInternal},
 	GetSubscriptionHistory:              {"GetSubscriptionHistory", api.ErrInternal},
+	ListSubscriptionDelivery:            {"ListSubscriptionDelivery", api.ErrInternal},
 	PeekSubscriptionMessage:             {"PeekSubscriptionMessage", api.ErrInternal},
 	SetSubscriptionMessageState:         {"SetSubscriptionMessageState", api.ErrInternal},
 	RewindSubscription:                  {"RewindSubscription", api.ErrInternal},

@@ -175,6 +175,17 @@ func (n *AuditBuffer) recordReplay(t *Target, action string, from time.Time, out
 	n.recordOutcome(record, nil, func(*api.Reply, error) {})(nil, outcome)
 }
 
+// recordResendToSubscription records the outcome of resending a message of a topic's history.
+func (n *AuditBuffer) recordResendToSubscription(t *Target, id api.MsgID, outcome error) {
+	if n == nil {
+		return
+	}
+	record := api.AuditCount{
+		Actor: t.caller.actor(), Action: "ResendToSubscription", On: t.resourceName(), Subscription: t.subscription,
+	}
+	n.recordOutcome(record, t.auditedMessages([]api.MsgID{id}), func(*api.Reply, error) {})(nil, outcome)
+}
+
 // recordByID adds a record for each message. It returns false if there is no message, or no room for all.
 func (n *AuditBuffer) recordByID(record api.AuditCount, messages []api.AuditedMessage) bool {
 	n.mu.Lock()

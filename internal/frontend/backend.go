@@ -469,6 +469,9 @@ func (b *Backend) ClearFilterTags(ctx context.Context, t Target) error {
 
 func (b *Backend) TestSubscription(ctx context.Context, t Target, body []byte) (*api.DeliveryTestResult, error) {
 	result, err := b.unguardedFor(&t).TestSubscription(ctx, t.owner, t.name, t.subscription, body)
+	if err == nil && result.Response != "" && !b.canSeeResponses(ctx, &t) {
+		result.Response = ""
+	}
 	return b.redactTest(&t, result), err
 }
 

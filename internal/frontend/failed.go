@@ -15,8 +15,24 @@ type FailedChange struct {
 }
 
 // ChangeFailed executes the next part of a change. The caller continues from the result's Next until that is nil. Each
-// part is atomic and takes only messages that are failed then, so an interrupted change can be run again.
-func (b *Backend) ChangeFailed(ctx context.Context, t Target, c FailedChange) (done api.FailedChanged, err error) {
+// part is atomic and takes only messages that are failed then, so an interrupted change can be run again. The
+// first part of a redrive also makes the waiting retries due.
+func (b *Backend) ChangeFailed(ctx context.Context, t Target, c FailedChange) (api.FailedChanged, error) {
+	done, err := b.changeFailedPart(ctx, t, c)
+	if err != nil || c.Delete || c.CountOnly || c.Filter.From != nil {
+		return done, err
+	}
+	shard, err := b.failedShard(ctx, &t)
+	if err == nil {
+		done.Hurried, err = b.unguarded.HurryRetries(ctx, t.caller.traceCaller(), shard)
+	}
+	if err != nil {
+		return done, api.AfterChange(err)
+	}
+	return done, nil
+}
+
+func (b *Backend) changeFailedPart(ctx context.Context, t Target, c FailedChange) (done api.FailedChanged, err error) {
 	call, like := &api.ChangeFailed{Action: api.RedriveFailed}, MessageChange{Change: api.ChangeRelease}
 	if c.Delete {
 		call.Action, like.Change = api.DeleteFailed, api.ChangeDelete

@@ -194,6 +194,7 @@ var permissions = func() (all [ActionEnd]policy.Action) {
 	all[ListDeadLetterGroups] = all[PeekMessage]
 	all[ResendMessage] = all[PeekMessage] // Backend.Resend checks the other permissions
 	all[PeekSubscriptionMessage] = all[SetSubscriptionMessageState]
+	all[ListSubscriptionDelivery] = all[GetSubscriptionAttributes] // as for the steps of a trace
 	all[RewindSubscription] = policy.ActionNamed("RewindTopic")
 	return all
 }()

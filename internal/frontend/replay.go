@@ -50,16 +50,25 @@ func (b *Backend) CancelReplay(ctx context.Context, t Target) (*api.ReplayStatus
 func (b *Backend) changeReplay(
 	t Target, name string, from time.Time, change func() (*api.ReplayStatus, error),
 ) (*api.ReplayStatus, error) {
-	audited, err := b.checkHistoryAccess(&t)
+	audited, err := b.checkReplayAccess(&t)
 	if err != nil {
 		return nil, err
-	}
-	if _, denied := b.Authorize(t.caller, SetSubscriptionAttributes, t.localName, t.subscription); denied != nil {
-		return nil, denied
 	}
 	status, err := change()
 	t.caller.Audit.recordReplay(&audited, name, from, err)
 	return status, err
+}
+
+// checkReplayAccess is checkHistoryAccess for giving messages of the history to the target's subscription.
+func (b *Backend) checkReplayAccess(t *Target) (Target, error) {
+	audited, err := b.checkHistoryAccess(t)
+	if err != nil {
+		return Target{}, err
+	}
+	if _, denied := b.Authorize(t.caller, SetSubscriptionAttributes, t.localName, t.subscription); denied != nil {
+		return Target{}, denied
+	}
+	return audited, nil
 }
 
 // subscribeFrom creates a subscription whose settings have ReplayFrom.

@@ -69,6 +69,18 @@ type Topics interface {
 	// CancelReplay fails with ErrNoReplay unless a replay is running.
 	CancelReplay(ctx context.Context, by api.Caller, owner, topic, name string) (*api.ReplayStatus, error)
 
+	// ResendToSubscription gives the subscription one message of the topic's history. It can fail like
+	// api.Topic.CheckResend, and with ErrNotInHistory and ErrResendFiltered.
+	ResendToSubscription(ctx context.Context, by api.Caller, owner, topic, name string, id api.MsgID) error
+
+	// ListAttempts returns up to limit attempts of a subscription that pushes, the newest first.
+	ListAttempts(
+		ctx context.Context, owner, topic, name string, outcome api.AttemptOutcome, from api.AttemptPosition, limit int,
+	) (api.AttemptPage, error)
+
+	// HurryRetries makes the waiting retries of the subscription with this shard due now, and returns their number.
+	HurryRetries(ctx context.Context, by api.Caller, shard api.ShardID) (int64, error)
+
 	HistoryStatus(ctx context.Context, topic *api.Topic) (api.HistoryStatus, error)
 
 	// TopicLoads returns the backlog and traffic of each topic.

@@ -31,6 +31,10 @@ func (n *Node) Start(id api.SetID, req api.Request, done func(*api.Reply, error)
 		if call.Subscriber != nil {
 			answer = n.push.AwaitMetadata(req.Shard, call.Version, answer)
 		}
+	case *api.ChangeFailed:
+		if call.Action == api.HurryRetries {
+			answer = n.push.HurryAfter(req.Shard, answer)
+		}
 	case *api.AskReplica:
 		h.ServeBackupRead(call, answer)
 		return api.Answered{}

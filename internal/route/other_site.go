@@ -159,6 +159,9 @@ func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte,
 		case *api.ListLoads:
 			return r.loadsHere(ctx, call), nil
 		case *api.ReadTrace:
+			if call.Attempts != nil {
+				return r.attemptsHere(ctx, call.Attempts), nil
+			}
 			return r.traceHere(ctx, call.ID), nil
 		case *api.Job:
 			if req.Shard == 0 {

@@ -100,12 +100,26 @@ func (r *Router) UpdateSubscriptionShard(ctx context.Context, owner, topic, name
 
 // SetSubscriptionAttributes changes the attributes that settings contains. Messages published after it returns are filtered by the
 // new attributes. An error from the shard means that the change is committed and will reach the shard later.
+// A resume or a new URL makes the waiting retries due.
 func (r *Router) SetSubscriptionAttributes(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) error {
+	before := r.cfg.Meta.Table()
 	t, s, err := r.cfg.Meta.SetSubscription(ctx, owner, topic, name, settings)
 	if err != nil {
 		return err
 	}
-	return r.notifySubscription(ctx, api.KindSetShard, t, s)
+	if err := r.notifySubscription(ctx, api.KindSetShard, t, s); err != nil {
+		return err
+	}
+	old := before.SubscriptionByShard(s.ID.Shard())
+	hasNewURL := old != nil && old.Endpoint != s.Endpoint
+	resumes := settings.Paused != nil && !*settings.Paused
+	if !hasNewURL && !resumes {
+		return nil
+	}
+	if _, err := r.HurryRetries(ctx, "", s.ID.Shard()); err != nil {
+		return api.AfterChange(err)
+	}
+	return nil
 }
 
 // ClearFilterTags removes the filter tags, so that the subscription gets every message.

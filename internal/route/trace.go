@@ -62,6 +62,9 @@ func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID, copyUUID
 			s.Other = api.TraceLocation{}
 		}
 	}
+	all.Steps = slices.DeleteFunc(all.Steps, func(s api.Step) bool { // only ListAttempts shows an endpoint's response
+		return s.Kind == api.StepHandlerFailed && table.QueueByID(s.At.Shard.Queue()) == nil
+	})
 	all.Steps = expandFiltered(table, all.Steps)
 	deleted := keepDiscardsOfDeleted(all, owner)
 	all.Filter(func(p *api.TraceLocation) bool {

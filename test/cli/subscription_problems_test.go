@@ -28,10 +28,9 @@ func withSNSSubscription(t *testing.T) (n memoryNode, topicARN string) {
 
 func TestListsNameTheProblemsOfASubscription(t *testing.T) {
 	for problem, cause := range map[string]string{
-		"paused":                 "subscription pause news invoices",
-		"queue-paused":           "queue pause invoices",
-		"queue-missing":          "queue delete invoices --yes",
-		"filter-matches-nothing": `subscription create news euro --queue invoices --filter-policy {"currency":["EUR"]}`,
+		"paused":        "subscription pause news invoices",
+		"queue-paused":  "queue pause invoices",
+		"queue-missing": "queue delete invoices --yes",
 	} {
 		t.Run(problem, func(t *testing.T) {
 			n, topic := withSNSSubscription(t)

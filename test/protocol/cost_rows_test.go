@@ -336,6 +336,7 @@ func (f *costRig) cmqRows() map[string]costRow {
 		"TestFilterPolicy": fixed("filterPolicy="+f.largestFilterPolicy(), "filterPolicyScope=MessageBody", "msgAttributes={}",
 			`msgBody={"a":[`+strings.Repeat("0,", f.maxBytes/8)+"0]}").using(policyMemory),
 		"GetSubscriptionHistory":              fixed("topicName=wide", "subscriptionName=s1", history).using(listMemory),
+		"ListSubscriptionDelivery":            built(f.pushed, "limit=1000").using(listMemory),
 		"PeekSubscriptionMessage":             built(undelivered, "state=all").using(listMemory),
 		"SetSubscriptionMessageState":         built(undelivered, "state=moved", "targetQueueName=q", "force=true").using(moveMemory),
 		"RewindSubscription":                  built(f.replayable),

@@ -134,6 +134,7 @@ SetSubscriptionAttributes topicName=keys subscriptionName=all filterPolicy={"a":
 ClearSubscriptionFilterTags topicName=tags subscriptionName=full
 Unsubscribe topicName=tags subscriptionName=full
 GetSubscriptionHistory topicName=tags subscriptionName=full points=1
+ListSubscriptionDelivery topicName=tags subscriptionName=full
 TestSubscription topicName=tags subscriptionName=full
 PeekSubscriptionMessage topicName=tags subscriptionName=full
 PeekSubscriptionMessage topicName=tags subscriptionName=full groupFailed=true

@@ -45,6 +45,7 @@ var routes = []route{
 	subscriptionRoute("", (*pageRequest).subscription, (*pageRequest).setSubscription),
 	subscriptionRoute("/messages", (*pageRequest).subscriptionMessages, (*pageRequest).deleteWaiting),
 	subscriptionRoute("/message/{id}", (*pageRequest).subscriptionMessage, (*pageRequest).changeSubscriptionMessage),
+	subscriptionRoute("/deliveries", (*pageRequest).deliveries, (*pageRequest).changeDeliveries),
 	subscriptionRoute("/failed-messages", (*pageRequest).failedMessages, (*pageRequest).changeFailed),
 	windowRoute("/messages", (*pageRequest).subscriptionMessages, (*pageRequest).deleteWaiting),
 	windowRoute("/message/{id}", (*pageRequest).subscriptionMessage, (*pageRequest).changeSubscriptionMessage),

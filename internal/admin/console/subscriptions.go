@@ -251,6 +251,8 @@ func (v *pageRequest) setSubscription(t *topicHead) error {
 	switch v.formValue("do") {
 	case "rewind":
 		return v.rewindSubscription(t)
+	case "resend":
+		return v.resendToSubscription(t, pagePath(t.SubscriptionPath()))
 	case "cancel-replay":
 		return v.cancelReplay(t)
 	case "resume":

@@ -76,6 +76,7 @@ var pageValues = map[string]struct{ head, data any }{
 	"usage":          {nil, &usagePage{}},
 	"use":            {&queueHead{}, ""},
 
+	"deliveries":            {&topicHead{}, &deliveriesPage{}},
 	"failed-messages":       {&topicHead{}, &heldDeadLetters{}},
 	"subscription-message":  {&topicHead{}, &messagePage{}},
 	"subscription-messages": {&topicHead{}, &messageList{}},

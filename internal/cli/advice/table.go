@@ -94,8 +94,9 @@ var adviceTable = []errorAdvice{
 	{err: api.ErrRewindTime, problem: "the queue cannot be rewound to that time",
 		advice: "the time must be within the rewind period, and not in the future; see that period with: " +
 			"cmq queue show {queue}", flags: "to"},
-	{err: api.ErrNoHistory, problem: "the topic has no rewind window",
+	{err: api.ErrNoHistory, problem: "the topic has no rewind window, so it keeps no history",
 		advice: "to keep the messages that are published from now on, set one with: cmq topic set {topic} --rewind 24h"},
+	{err: api.ErrNotInHistory, advice: "see the history with: cmq subscription peek {topic} .history"},
 	{err: api.ErrReplayTime(time.Time{}), advice: "see the rewind window with: cmq topic show {topic}"},
 	{err: api.ErrReplayRunning, problem: "the subscription is already replaying",
 		advice: "see its progress with: cmq subscription show {topic} {subscription}\n" +

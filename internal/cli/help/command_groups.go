@@ -35,7 +35,7 @@ var commandGroups = map[string][]group{
 	"cmq subscription": {
 		{"Manage subscriptions", "create list show set clear-tags pause resume delete"},
 		{"Handle undelivered messages", "peek failed-messages redrive delete-messages"},
-		{"Replay", "rewind"},
+		{"See and repeat deliveries", "deliveries resend rewind"},
 		{"Test", "test test-policy"},
 	},
 	"cmq cluster": {

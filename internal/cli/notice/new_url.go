@@ -30,10 +30,6 @@ func NewURL(ctx context.Context, t *client.Topic, name string, change *client.Su
 		add("only its stored CA certificates are trusted, also for the new URL; to trust those of the system, "+
 			"run: cmq subscription set %s --ca ''", arguments)
 	}
-	if old.MsgCount > 0 && old.Status.Failures > 0 {
-		add("messages whose last attempt failed go to the new URL when their next retry is due, and until then the "+
-			"status may describe the old URL; for the times, run: cmq subscription peek %s --state in-flight", arguments)
-	}
 	if old.FailedMessages > 0 {
 		add("it keeps %d failed message(s); to deliver them to the new URL, run: cmq subscription redrive %s",
 			old.FailedMessages, arguments)

@@ -41,6 +41,10 @@ func (b *Broker) changeFailed(s *shard, c *api.ChangeFailed, r *Result) {
 		r.Err = api.ErrParameters
 		return
 	}
+	if c.Action == api.HurryRetries {
+		r.N, r.Next = s.HurryRetries(c.RetriesUpTo)
+		return
+	}
 	if c.Action == api.DeleteWaiting {
 		if s.sub == nil {
 			r.Err = api.ErrParameters

@@ -157,6 +157,9 @@ func (b *Broker) progress(s *shard) queue.Replay {
 
 // applyReplayPage applies a ReplayPage. It skips the messages that have left the history since the leader read them.
 func (b *Broker) applyReplayPage(s *shard, op *command.Op, c *api.ReplayPage, out *Output) *api.Error {
+	if c.Resend {
+		return b.resend(s, op, c, out)
+	}
 	if r := s.Replay(); !r.Reads() || r.Number != c.Number || r.Next != c.From || c.Next < c.From || c.Next > r.End {
 		return api.ErrNoReplay
 	}
@@ -193,6 +196,21 @@ func (b *Broker) applyReplayPage(s *shard, op *command.Op, c *api.ReplayPage, ou
 	b.put(event.Arrived, historyShardOf(s.sub.Topic), run, out)
 	r.Reached = max(r.Reached, c.Reached)
 	b.advanceReplay(s, r, c.Next)
+	return nil
+}
+
+// resend applies a ReplayPage with Resend.
+func (b *Broker) resend(s *shard, op *command.Op, c *api.ReplayPage, out *Output) *api.Error {
+	if s.sub == nil || op.Shard.Ordinal() != 0 || len(c.Positions) != 1 {
+		return api.ErrParameters
+	}
+	if position := c.Positions[0]; b.historyOf(s).CountPending(position, position+1) == 0 {
+		return api.ErrNotInHistory
+	}
+	placed := Placed{Shard: op.Shard, Slot: op.First, N: 1}
+	placed.Lane, placed.Seq = s.ArriveResent(s.forwards())
+	s.adopts = true
+	b.put(event.Arrived, historyShardOf(s.sub.Topic), placed, out)
 	return nil
 }
 

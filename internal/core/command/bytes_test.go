@@ -3,6 +3,7 @@ package command
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -165,6 +166,15 @@ func TestBytesOfSkippedGroups(t *testing.T) {
 	skip := &api.Replay{Skip: api.SkippedGroup{ID: "g", Until: 4}}
 	batch := encodeAt(level, Op{Shard: 1, Call: skip}, Op{Shard: 1, Call: page})
 	golden.Bytes(t, "batch with a replay that skips a group", version+level, batch)
+}
+
+func TestBytesOfDeliveryTools(t *testing.T) {
+	const level = api.SetLevel(api.FeatureDeliveryTools)
+	resend := &api.ReplayPage{Resend: true}
+	resend.Add(2, &api.Message{ID: 3, Body: []byte("a"), Enqueued: time.UnixMilli(4)})
+	hurry := &api.ChangeFailed{Action: api.HurryRetries, RetriesUpTo: 5}
+	batch := encodeAt(level, Op{Shard: 1, Call: resend}, Op{Shard: 1, Call: hurry})
+	golden.Bytes(t, "batch with a resend and hurried retries", version+level, batch)
 }
 
 // encodeSharedStage returns a batch with a StageShared of three messages.

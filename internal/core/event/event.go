@@ -47,7 +47,7 @@ const (
 	Failed   // Count, Text: its subscription gave it up, and keeps it; Count is the reason, an api.Removal
 	Redriven // a failed message is delivered again
 
-	HandlerFailed // Count, Text: its consumer has reported an error; its state does not change
+	HandlerFailed // Count, Text: its consumer or endpoint has reported an error; its state does not change
 
 	// The Shard of these two is a topic, and Seq is the message's slot. A Filtered names a range of subscriptions, so
 	// that the size of a trace grows with the subscriptions that get a message, and not with those that do not.

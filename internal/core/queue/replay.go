@@ -2,6 +2,7 @@ package queue
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
@@ -102,6 +103,17 @@ func (s *Shard) ArriveReplayed(key api.GroupKey, bytes uint64) (lane int64, seq 
 		s.forwardPending(&g.lane)
 	}
 	return g.id, seq
+}
+
+// ArriveResent stores the copy of a single message of the history. It forms a group of its own, so it holds back no
+// other message, and does not wait for the backlog.
+func (s *Shard) ArriveResent(outbox bool) (lane int64, seq uint64) {
+	key := api.NewGroupKey("\x00resent "+strconv.FormatUint(s.sent, 10), api.PriorityNormal) // no valid group id
+	lane, seq = s.placeInGroup(key, s.now, 0, false, 1)
+	if outbox {
+		s.forwardPending(s.lane(lane))
+	}
+	return lane, seq
 }
 
 // CancelReplay stores r, which is the running replay, as cancelled, and deletes the copies that wait. It visits all groups.

@@ -30,7 +30,9 @@ type Service interface {
 	Receive(ctx context.Context, subscriptionID string, o client.ReceiveOptions) ([]client.PublishedMessage, error)
 	Finish(ctx context.Context, subscriptionID, handle string, result *client.PushResult) error
 	Retry(ctx context.Context, subscriptionID, handle string, d time.Duration, result *client.PushResult) error
+	RecordResponse(ctx context.Context, subscriptionID, handle, text string) error
 	Release(ctx context.Context, subscriptionID, handle string) error
+	HurryRetries(ctx context.Context, subscriptionID string) error
 	Leave(ctx context.Context) error
 }
 
@@ -164,6 +166,7 @@ func (a *Agent) poll(ctx context.Context) error {
 	if !answer.Changed && agents == a.agents {
 		return nil
 	}
+	before := a.list
 	if answer.Changed {
 		a.version, a.list = answer.Version, answer.List
 	}
@@ -172,7 +175,27 @@ func (a *Agent) poll(ctx context.Context) error {
 	}
 	a.agents = agents
 	a.pusher.Update(a.outlets(answer.Changed))
+	a.hurryAfterNewURLs(asking, before)
 	return nil
+}
+
+// hurryAfterNewURLs makes the retries of each subscription due whose URL differs from that in an earlier list. The
+// cluster has done so at the change, but those attempts may have gone to the old URL.
+func (a *Agent) hurryAfterNewURLs(ctx context.Context, before []client.AgentSubscription) {
+	urls := make(map[string]string, len(before))
+	for i := range before {
+		urls[before[i].ID] = before[i].Endpoint
+	}
+	for i := range a.list {
+		s := &a.list[i]
+		if old, known := urls[s.ID]; !known || old == s.Endpoint {
+			continue
+		}
+		if err := a.cfg.Service.HurryRetries(ctx, s.ID); err != nil {
+			a.log.Warn("waiting retries go to the new URL only when they are due",
+				"topic", s.Topic, "subscription", s.Name, "error", err)
+		}
+	}
 }
 
 // outlets returns the subscriptions that this agent delivers. It skips a subscription whose endpoint is certainly not allowed, so

@@ -130,6 +130,12 @@ func (s *service) Release(ctx context.Context, id, handle string) error {
 	return s.settle(ctx, "release", id, handle, &api.Release{})
 }
 
+func (s *service) RecordResponse(ctx context.Context, id, handle, text string) error {
+	return s.settle(ctx, "response", id, handle, &api.ChangeVisibility{Failure: text})
+}
+
+func (s *service) HurryRetries(context.Context, string) error { return nil }
+
 // seen is a delivery attempt as the endpoint saw it.
 type seen struct {
 	by   uint64 // which agent

@@ -34,6 +34,10 @@ func (a *Agent) do(ctx context.Context, _ api.SetID, req api.Request) (*api.Repl
 	case *api.Delete:
 		return a.settle(call.Handles, func(handle string) error { return a.cfg.Service.Finish(ctx, id, handle, result) })
 	case *api.ChangeVisibility:
+		if call.Failure != "" {
+			record := func(handle string) error { return a.cfg.Service.RecordResponse(ctx, id, handle, call.Failure) }
+			return a.settle(call.Handles, record)
+		}
 		return a.settle(call.Handles, func(handle string) error { return a.cfg.Service.Retry(ctx, id, handle, call.Lock, result) })
 	case *api.Release:
 		return a.settle(call.Handles, func(handle string) error { return a.cfg.Service.Release(ctx, id, handle) })

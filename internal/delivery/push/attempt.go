@@ -38,11 +38,20 @@ func (c *worker) attempt(task *clock.Task, topic *api.Topic, t *scheduler.Attemp
 		f := failureOf(err)
 		o.Final, o.After, o.Answer, o.Random = f.Final, f.After, f.Public(), rand.Float64()
 		o.Cause = f.Cause()
+		c.recordResponse(t, f.Response)
 		o.Blocked = f.isBlocked() && c.d.cfg.Agent == "" // an agent's release cannot report the reason
 	}
 	v := c.decide(topic, t, o, err)
 	c.report(topic, t, v, err)
 	c.writeOutcome(topic, t, v.Write, err)
+}
+
+// recordResponse adds an error response to the trace of an attempt. The attempt's outcome does not depend on it, so it
+// is not retried.
+func (c *worker) recordResponse(t *scheduler.Attempt, response string) {
+	if response != "" && c.responses.AllowN(clock.Instant(c.d.cfg.Clock), 1) {
+		_, _ = c.d.call(c.d.ctx, c.set, t.RecordResponse(response))
+	}
 }
 
 // deliver delivers a stored message, and returns Delivery.Status.

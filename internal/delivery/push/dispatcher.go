@@ -23,6 +23,13 @@ const callTimeout = 10 * time.Second
 // logBurst is how many messages that are given up are logged at once. After that, one is logged per second.
 const logBurst = 20
 
+// A subscription records responseBurst error responses at once, and after that one in each responseInterval. Otherwise
+// one broken endpoint could push the traces of all other messages out of their disk space.
+const (
+	responseBurst    = 200
+	responseInterval = 5 * time.Second
+)
+
 // Do executes a request at the leader of a set, on whichever node that is. A request that records a delivery must follow the topic
 // if it has moved to another set, or the message is delivered again. Do sets api.Message.Salt in its replies.
 // A request has several handles only if it is a joined delete, which an agent never gets.
@@ -145,11 +152,21 @@ func (d *Dispatcher) replace(former []api.ShardID, outlets []Outlet) {
 
 func (d *Dispatcher) open(shard api.ShardID, o Outlet) {
 	c := &worker{d: d, set: o.Set, task: clock.StartTask(d.cfg.Clock), wake: make(chan struct{}, 1), scheduler: scheduler.New(o.Topic, o.Subscription), outlet: o}
+	c.responses = rate.NewLimiter(rate.Every(responseInterval), responseBurst)
 	c.runners.group = &c.running
 	c.scheduler.SetMayWatch(o.MayWatch)
 	c.ctx, c.stop = context.WithCancel(d.ctx)
 	d.byShard[shard] = c
 	c.running.Go(func() { c.run(shard) })
+}
+
+// Hurry is scheduler.Scheduler.Hurry for the subscription with this shard, if it is being delivered.
+func (d *Dispatcher) Hurry(shard api.ShardID) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if c := d.byShard[shard]; c != nil {
+		c.hurry()
+	}
 }
 
 // Close stops receiving and waits for the attempts in flight. When ctx ends, it cancels them. The next leader then delivers those

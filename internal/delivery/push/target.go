@@ -72,6 +72,11 @@ type Failure struct {
 	OfRelay bool
 	// NoConnection is set if the attempt failed before the endpoint could see the message.
 	NoConnection bool
+
+	// Response is api.PushAttempt.Response. It may quote the message, so it must not be logged.
+	Response string
+	// ResponseWithheld is set if the response had a body, but came from an address that subscribers may not read.
+	ResponseWithheld bool
 }
 
 // isBlocked reports whether only the cluster's operator can remove the cause, so that the message must not lose an attempt.

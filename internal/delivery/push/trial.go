@@ -24,6 +24,7 @@ func (d *Dispatcher) Trial(ctx context.Context, o Outlet, body []byte) *api.Deli
 	t := &api.DeliveryTestResult{Accepted: f == nil, Sent: r.Sent, Status: r.Status, Took: clock.Since(d.cfg.Clock, begin)}
 	if f != nil {
 		t.Reason, t.Advice = string(f.Reason), f.advice()
+		t.Response, t.ResponseWithheld = f.Response, f.ResponseWithheld
 		if p := o.Subscription.Protocol; f.Reason != Invalid && f.Reason != Unconfirmed && f.Reason != Unconfigured && (p == api.ProtocolMail || p == api.ProtocolSMS) {
 			t.Advice = "The node could not pass the message to the mail server or SMS gateway. Ask the operator: the node logs the reason at level debug."
 		}

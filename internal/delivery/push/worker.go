@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"sync"
 
+	"golang.org/x/time/rate"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/delivery/push/scheduler"
@@ -25,6 +27,8 @@ type worker struct {
 	runners runners
 	deletes deleteJoiner
 
+	responses *rate.Limiter // for the error responses that are recorded
+
 	mu        sync.Mutex
 	scheduler *scheduler.Scheduler // mu also guards all its attempts
 	outlet    Outlet
@@ -40,6 +44,16 @@ func (c *worker) change(o Outlet) {
 		c.d.stats.Open.Add(-1)
 	}
 	c.scheduler.SetMayWatch(o.MayWatch)
+	c.mu.Unlock()
+	c.changed()
+}
+
+func (c *worker) hurry() {
+	c.mu.Lock()
+	if c.scheduler.CircuitOpen() {
+		c.d.stats.Open.Add(-1)
+	}
+	c.scheduler.Hurry()
 	c.mu.Unlock()
 	c.changed()
 }

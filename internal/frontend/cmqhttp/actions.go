@@ -54,6 +54,7 @@ var managementActions = [frontend.ActionEnd]func(*call, context.Context) error{
 	frontend.ListQueueLoad:               (*call).listQueueLoad,
 	frontend.GetQueueHistory:             (*call).getQueueHistory,
 	frontend.GetSubscriptionHistory:      (*call).getSubscriptionHistory,
+	frontend.ListSubscriptionDelivery:    (*call).listSubscriptionDelivery,
 	frontend.PeekSubscriptionMessage:     (*call).peekSubscriptionMessage,
 	frontend.SetSubscriptionMessageState: (*call).setSubscriptionMessageState,
 	frontend.RewindSubscription:          (*call).rewindSubscription,

@@ -290,10 +290,24 @@ func (c *call) changeSubscriptionMessageVisibility() error {
 	if err != nil {
 		return err
 	}
+	all, err := c.boolean("allRetries")
+	if err != nil {
+		return err
+	}
+	if all != nil && *all {
+		return c.hurryForAgent(subscription)
+	}
 	const name = "visibilityTimeoutMs"
 	lock, err := c.requiredInteger(name, api.Range{Min: 0, Max: maxAgentLock.Milliseconds()})
 	if err != nil {
 		return err
+	}
+	response, err := c.find("response")
+	if err != nil {
+		return err
+	}
+	if text := api.ResponseText(string(response)); text != "" && c.backend().KeepsResponses() {
+		return c.onHandle(subscription, &api.ChangeVisibility{Failure: text})
 	}
 	req, err := c.visibilityCall(name, time.Duration(lock)*time.Millisecond)
 	if err != nil {

@@ -32,6 +32,9 @@ func (c *call) changeFailed(ctx context.Context, subscription frontend.Target, m
 	}
 	c.envelope(nil)
 	c.number("msgCount", done.Messages)
+	if done.Hurried > 0 {
+		c.number("hurriedMsgCount", done.Hurried)
+	}
 	if done.Next != nil {
 		c.position("nextPosition", *done.Next)
 	}

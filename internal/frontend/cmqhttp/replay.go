@@ -7,7 +7,8 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// rewindSubscription starts or cancels the replay of a topic's history to a subscription. It is an extension.
+// rewindSubscription starts or cancels the replay of a topic's history to a subscription, or resends one message
+// of it. It is an extension.
 func (c *call) rewindSubscription(ctx context.Context) error {
 	subscription, err := c.subscription()
 	if err != nil {
@@ -21,8 +22,16 @@ func (c *call) rewindSubscription(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	resent, err := c.find("msgId")
+	if err != nil {
+		return err
+	}
 	var status *api.ReplayStatus
 	switch cancels := cancel != nil && *cancel; {
+	case resent != nil && (cancels || !from.IsZero()):
+		return api.ErrUnsupported("msgId cannot be used together with startConsumeTime or cancel")
+	case resent != nil:
+		err = c.resendToSubscription(ctx, subscription, string(resent))
 	case cancels && !from.IsZero():
 		return api.ErrUnsupported("startConsumeTime and cancel cannot be used together")
 	case cancels:

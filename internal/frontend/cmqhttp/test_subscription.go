@@ -38,5 +38,9 @@ func (c *call) testSubscription() error {
 	c.number("tookMilliseconds", t.Took.Milliseconds())
 	c.text("sent", t.Sent)
 	c.text("advice", t.Advice)
+	if t.Response != "" {
+		c.text("response", t.Response)
+	}
+	c.flagIfSet("responseWithheld", t.ResponseWithheld)
 	return nil
 }

@@ -126,7 +126,7 @@ func TestTopicFailures(t *testing.T) {
 			state = "state=deleted"
 		}
 		if a == frontend.RewindSubscription {
-			state = "cancel=true"
+			state = "cancel=false" // msgId asks for a resend
 		}
 		if a == frontend.PublishMessage || a == frontend.BatchPublishMessage {
 			want = refusal("6000", "(10090)send message failed")

@@ -110,6 +110,8 @@ var withoutPermission = map[string]string{
 	"PeekSubscriptionMessage": "needs the permission SetSubscriptionMessageState",
 	"RewindSubscription":      "needs the permissions RewindTopic and SetSubscriptionAttributes",
 	"TestFilterPolicy":        "needs no permission: it uses only the data in the request",
+
+	"ListSubscriptionDelivery": "needs the permission GetSubscriptionAttributes",
 }
 
 // ActionNamed finds an action by its name in API 2.0 or 3.0, ignoring case. It returns 0 if no action with this name has a

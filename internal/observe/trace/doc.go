@@ -12,5 +12,5 @@
 //
 // The source files: block.go and file.go (formats), keys.go (which blocks to read), index.go (the list of files and blocks), save.go
 // (writing and expiry), erase.go (removing reasons), gaps.go (copying between replicas),
-// find.go and findings.go (searching), builder.go (building the trace).
+// find.go and findings.go (searching), builder.go (building the trace), attempts.go (listing pushes).
 package trace

@@ -15,8 +15,8 @@ import (
 // so a missing or damaged file means 0.
 const erasedName = "erased"
 
-// EraseReasons removes the reasons of dead letters and the errors of handlers from the events up to an index. They are
-// the only part of a trace that a client wrote about a message. The events must have been saved.
+// EraseReasons removes the reasons of dead letters and the errors of handlers and endpoints from the events up to an
+// index. They are the only part of a trace that a client wrote about a message. The events must have been saved.
 func (x *Index) EraseReasons(index uint64, throttle func(bytes int) error) error {
 	x.files.Lock()
 	text, _ := vfs.ReadFile(x.cfg.FS, filepath.Join(x.cfg.Dir, erasedName))

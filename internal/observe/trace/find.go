@@ -18,6 +18,8 @@ type Query struct {
 	Now     int64
 	// Nodes lists the nodes whose log has an entry.
 	Nodes func(index uint64) []api.NodeID
+
+	Attempts *api.AttemptQuery // if it is set, the query is for Index.Attempts, and has no ID
 }
 
 // Find returns the events of a message in this set. It sees only sealed blocks.

@@ -82,11 +82,12 @@ func (x *Index) Positions(shard api.ShardID, ids []api.MsgID) []*api.Position {
 	return positions
 }
 
-// read visits the blocks of a part until visit returns false. For a file, choose selects the blocks.
-func (x *Index) read(p part, choose func(*file) []uint32, visit func(block []byte) bool) {
+// read visits the blocks of a part until visit returns false. For a file, choose selects the blocks. The result is
+// false if the file is unreadable.
+func (x *Index) read(p part, choose func(*file) []uint32, visit func(block []byte) bool) (intact bool) {
 	if !p.saved() {
 		visit(p.block)
-		return
+		return true
 	}
 	err := x.withFile(p.From, func(f *file) error {
 		for _, offset := range choose(f) {
@@ -99,6 +100,7 @@ func (x *Index) read(p part, choose func(*file) []uint32, visit func(block []byt
 	if err != nil {
 		x.Scrub(p.From) // the file may only have expired meanwhile
 	}
+	return err == nil
 }
 
 // offsetsOf lists the blocks that are listed under some keys, ascending.

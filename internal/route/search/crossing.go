@@ -46,7 +46,13 @@ func CrossesWithoutLeader(req api.Request) bool {
 // fromClient reports whether a client waits for the result of calls of this kind. A client cannot send a ChangeMessage by a queue's
 // name, so api.Kind.ForClients leaves it out; a front end sends it to the message's shard on the client's behalf.
 func fromClient(kind api.Kind) bool {
-	return kind.ForClients() || kind == api.KindChangeMessage || kind == api.KindChangeFailed || kind == api.KindReplay
+	switch kind {
+	case api.KindChangeMessage, api.KindChangeFailed, api.KindReplay:
+		return true
+	case api.KindReplayPage: // only a resend is routed
+		return true
+	}
+	return kind.ForClients()
 }
 
 // Crossing is the state of a request that is looking for the active site. The request goes to the other site first. While both sites

@@ -163,6 +163,10 @@ func (s agentService) Release(_ context.Context, _, handle string) error {
 	return err
 }
 
+func (agentService) RecordResponse(context.Context, string, string, string) error { return nil }
+
+func (agentService) HurryRetries(context.Context, string) error { return nil }
+
 func (agentService) Leave(context.Context) error { return nil }
 
 func startPost(t *testing.T, q *queue, to *server, fixed bool) {

@@ -35,6 +35,7 @@ var applications = map[string]func(*app){
 	"uneven-backlogs": (*app).unevenBacklogs, "held-replays": (*app).heldReplays,
 	"long-pauses": (*app).longPauses, "late-failure": (*app).lateFailure,
 	"outbox": (*app).outbox,
+	"repair": (*app).repair,
 }
 
 func applicationNames() []string { return slices.Sorted(maps.Keys(applications)) }

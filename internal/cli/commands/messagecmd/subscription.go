@@ -192,9 +192,10 @@ const failedHelp = "\n\n" +
 func subscriptionRedrive(a *app.App) *cobra.Command {
 	r := failedRunner{jobRunner{verb: "redriven", yes: true}, (*client.Topic).RedriveFailed}
 	return r.command(a, &cobra.Command{
-		Use: "redrive TOPIC NAME", Short: "deliver the failed messages of a subscription again",
+		Use: "redrive TOPIC NAME", Short: "deliver the failed messages again, and retry the waiting ones now",
 		Long: "Makes the subscription deliver its failed messages again, in the order of each group. They keep their ids and publish times,\n" +
-			"and their attempts are counted anew. The command does not wait for the deliveries." + failedHelp,
+			"and their attempts are counted anew. The command does not wait for the deliveries.\n" +
+			"It also makes all waiting retries due now. Such an early attempt does not count if it fails." + failedHelp,
 	})
 }
 
@@ -248,6 +249,7 @@ type failedView struct {
 	Result   string `json:"result"`
 	Messages int64  `json:"messages"`
 	DryRun   bool   `json:"dryRun,omitempty"`
+	Hurried  int64  `json:"hurried,omitempty"`
 }
 
 func (r *failedRunner) changeAll(ctx context.Context, a *app.App, t *client.Topic, name string) error {
@@ -256,7 +258,8 @@ func (r *failedRunner) changeAll(ctx context.Context, a *app.App, t *client.Topi
 			return err
 		}
 	}
-	n, err := r.change(t, ctx, name, client.FailedOptions{Which: r.PeekOptions, DryRun: r.dryRun})
+	var hurried int64
+	n, err := r.change(t, ctx, name, client.FailedOptions{Which: r.PeekOptions, DryRun: r.dryRun, Hurried: &hurried})
 	if err != nil {
 		if n > 0 && !r.dryRun {
 			fmt.Fprintf(a.Stderr, "cmq: at least %d messages were %s; run the command again for the others\n", n, r.verb)
@@ -267,8 +270,11 @@ func (r *failedRunner) changeAll(ctx context.Context, a *app.App, t *client.Topi
 	if r.dryRun {
 		label = "failed messages that would be " + r.verb
 	}
-	if err := a.Show(failedView{r.verb, n, r.dryRun}, nil, [][]string{{label, fmt.Sprint(n)}}); err != nil {
+	if err := a.Show(failedView{r.verb, n, r.dryRun, hurried}, nil, [][]string{{label, fmt.Sprint(n)}}); err != nil {
 		return err
+	}
+	if hurried > 0 && a.Output != "json" {
+		fmt.Fprintln(a.Stderr, "waiting retries that are due now:", hurried)
 	}
 	if r.verb == "deleted" && !r.dryRun && n > 0 {
 		noteHistory(ctx, a, t, name, "")

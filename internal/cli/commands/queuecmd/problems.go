@@ -31,7 +31,6 @@ var problemTexts = map[api.Problem]string{
 	api.ProblemFailed:        "it has failed messages{error}; see: cmq subscription failed-messages {name}",
 	"dead-letters":           "it has dead letters; see why with: cmq queue dead-letters {dead}",
 	api.ProblemLost:          "it has recently lost messages; see: cmq subscription show {name}",
-	api.ProblemNoMatch:       "no recent message has matched its filter; see: cmq subscription show {name}",
 }
 
 // explainProblems returns a sentence for each problem of a subscription.

@@ -36,8 +36,9 @@ func Subscription(a *app.App) *cobra.Command {
 		subscriptionPause(a, "pause",
 			"pause a subscription's deliveries; the retention stops, unless another account owns the topic",
 			"paused", true),
-		subscriptionPause(a, "resume", "resume delivery after a pause", "resumed", false), subscriptionClearTags(a), subscriptionTest(a), subscriptionTestPolicy(a),
-		subscriptionRewind(a))
+		subscriptionPause(a, "resume", "resume delivery after a pause, and retry waiting messages now", "resumed", false),
+		subscriptionClearTags(a), subscriptionTest(a), subscriptionTestPolicy(a),
+		subscriptionRewind(a), subscriptionDeliveries(a), subscriptionResend(a))
 	a.TargetFlags(cmd.Commands()...)
 	return cmdline.Group(cmd)
 }
@@ -101,7 +102,7 @@ func subscriptionSet(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set TOPIC NAME", Short: "change a subscription; flags that are not given change nothing", Args: cmdline.ExactArgs("TOPIC", "NAME"),
 		Long: "Changes the settings whose flags are given. New tags or keys replace the old ones.\n" +
-			"With --url, waiting messages go to the new URL, and failed messages stay for a redrive.\n" +
+			"With --url, waiting messages and retries go to the new URL, and failed messages stay for a redrive.\n" +
 			"The URL of a subscription with the format sns or sns-raw cannot be changed.",
 	}
 	f.AddFlags(cmd.Flags(), settings.SubscriptionTable().Changeable())

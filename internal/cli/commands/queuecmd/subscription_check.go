@@ -23,6 +23,9 @@ type subscriptionTestView struct {
 	TookMS int64  `json:"tookMilliseconds"`
 	Sent   string `json:"sent"`
 	Advice string `json:"advice"`
+
+	Response         string `json:"response,omitempty"`
+	ResponseWithheld bool   `json:"responseWithheld,omitempty"`
 }
 
 func subscriptionTest(a *app.App) *cobra.Command {
@@ -55,6 +58,7 @@ func subscriptionTest(a *app.App) *cobra.Command {
 
 func showSubscriptionTest(a *app.App, name string, t *client.SubscriptionTest) error {
 	v := subscriptionTestView{Taken: t.Taken, Reason: t.Reason, Status: t.Status, TookMS: t.Took.Milliseconds(), Sent: t.Sent, Advice: t.Advice}
+	v.Response, v.ResponseWithheld = t.Response, t.ResponseWithheld
 	result := "accepted"
 	switch {
 	case t.Taken:
@@ -66,6 +70,12 @@ func showSubscriptionTest(a *app.App, name string, t *client.SubscriptionTest) e
 	rows := [][]string{{"subscription", name}, {"result", result}}
 	if t.Status != 0 {
 		rows = append(rows, []string{"HTTP status", strconv.Itoa(t.Status)})
+	}
+	switch {
+	case t.Response != "":
+		rows = append(rows, []string{"response", t.Response})
+	case t.ResponseWithheld:
+		rows = append(rows, []string{"response", "(not shown, because the address is not public)"})
 	}
 	rows = append(rows, []string{"duration", t.Took.String()})
 	if t.Advice != "" {

@@ -104,6 +104,14 @@ func (g *Guard) Check(at netip.AddrPort) error {
 	return err
 }
 
+// MayRead reports whether subscribers may read a response from this address, to which the guard has allowed a
+// connection. The operator of a cluster has allowed only deliveries to the addresses of Allow, and not reading from
+// them. With Only, the guard is that of an account's own agent.
+func (g *Guard) MayRead(at netip.AddrPort) bool {
+	ip := at.Addr().Unmap().WithZone("")
+	return g.cfg.Only || (at.IsValid() && specialRangeName(ip) == "" && !local(ip) && !g.isNodeAddr(ip))
+}
+
 // isClusterAddr reports whether the cluster listens on this address and port.
 func (g *Guard) isClusterAddr(at netip.AddrPort) bool {
 	if g.cfg.ClusterAddrs == nil {

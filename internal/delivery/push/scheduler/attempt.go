@@ -54,6 +54,13 @@ func (t *Attempt) setVisibility(lock time.Duration) api.Request {
 	return api.Request{Shard: t.scheduler.shard, Call: &api.ChangeVisibility{Handles: []api.Handle{t.Message.Handle}, Lock: lock}}
 }
 
+// RecordResponse returns the request that adds the endpoint's error response to the trace. It must precede the request
+// of the verdict.
+func (t *Attempt) RecordResponse(text string) api.Request {
+	call := &api.ChangeVisibility{Handles: []api.Handle{t.Message.Handle}, Failure: text}
+	return api.Request{Shard: t.scheduler.shard, Call: call}
+}
+
 // deadLetter moves the message to the dead-letter queue. If the shard cannot do that at once, the message is retried after wait.
 func (t *Attempt) deadLetter(wait time.Duration) api.Request {
 	return api.Request{Shard: t.scheduler.shard, Call: &api.ChangeVisibility{Handles: []api.Handle{t.Message.Handle}, Lock: wait, DeadLetter: true}}

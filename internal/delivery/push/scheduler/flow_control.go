@@ -72,10 +72,15 @@ func (g *flowControl) set(s *api.Subscription, perSecond int) {
 	}
 }
 
-// forgetEndpoint discards what the attempts have shown about the endpoint. The caller must then call set.
-func (g *flowControl) forgetEndpoint() {
-	g.breaker, g.window, g.failedGroups = pacing.Breaker{}, nil, nil
+// forgetFailures closes the circuit and ends all pauses. The concurrency stays, and grows with the successes.
+func (g *flowControl) forgetFailures() {
+	if g.breaker.IsOpen() && g.window != nil {
+		g.window.Restart()
+	}
+	g.breaker = pacing.Breaker{}
+	g.failedGroups = nil
 	g.throttledUntil = time.Time{}
+	g.retryAt = time.Time{}
 }
 
 func newWindow(s *api.Subscription) *pacing.Window {

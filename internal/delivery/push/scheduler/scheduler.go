@@ -83,16 +83,23 @@ func New(t *api.Topic, s *api.Subscription) *Scheduler {
 }
 
 // Change applies the current settings of the subscription and its topic. Attempts in flight keep the old settings.
-// The pauses that an endpoint has caused end when the subscription gets another one. Scheduled retries keep their times.
+// The pauses that an endpoint has caused end when the subscription gets another one.
 func (c *Scheduler) Change(t *api.Topic, s *api.Subscription) {
 	if c.subscription != nil && c.subscription.Endpoint != s.Endpoint {
-		c.flow.forgetEndpoint()
-		c.notBefore, c.blockedPause = time.Time{}, 0
+		c.flow.window = nil
+		c.Hurry()
 	}
 	policy := s.EffectiveDeliveryPolicy(t)
 	c.subscription, c.retries, c.retention = s, policy.Retry, t.MsgRetention
 	c.oneAttempt = s.MaxAttempts(t) == 1
 	c.flow.set(s, lowerLimit(s.Push.Rate, policy.Rate))
+}
+
+// Hurry ends the pauses that the endpoint has caused, because a user says that it works again; see api.HurryRetries.
+func (c *Scheduler) Hurry() {
+	c.flow.forgetFailures()
+	c.notBefore = time.Time{}
+	c.blockedPause = 0
 }
 
 // lowerLimit returns the lower of two limits, for which 0 means no limit.

@@ -170,6 +170,10 @@ func (p *Service) createDispatcher() (err error) {
 // doPush is the do function for push deliveries. It names this node as the caller in traces. Receives go to the given set, which
 // this node leads. Requests with receipt handles follow the topic if it has been relocated.
 func (p *Service) doPush(ctx context.Context, id api.SetID, req api.Request) (*api.Reply, error) {
+	change, _ := req.Call.(*api.ChangeVisibility)
+	if change != nil && change.Failure != "" && p.cfg.Meta.Table().SharedLevel() < api.FeatureDeliveryTools {
+		return nil, api.ErrUpgradePending // older nodes would show the response to users who may not subscribe
+	}
 	result, reported := req.By.PushResult()
 	req.By = (api.CallerInfo{Node: p.cfg.Self}).Caller()
 	if reported {

@@ -151,6 +151,9 @@ type Request struct {
 	Hidden   []string     // the headers, besides Authorization, whose values Record must not have
 	Status   *int         // receives the response's status; may be nil
 	Extra    bool         // the request leaves an eighth of its host's limit to others
+
+	// Secrets, unless it is nil, asks for push.Failure.Response, and lists what that must not show.
+	Secrets func() []string
 }
 
 // Do sends the request. It returns nil if the response's status is 2xx, and a *push.Failure otherwise.
@@ -172,15 +175,21 @@ func (c *Client) Do(ctx context.Context, r *Request) error {
 		}
 		defer limit.release(host)
 	}
-	resp, cancel, err := c.exchange(ctx, u, r)
+	var state requestState
+	resp, cancel, err := c.exchange(ctx, u, r, &state)
 	if err != nil {
 		return err
 	}
 	defer cancel()
+	accepted := resp.StatusCode >= 200 && resp.StatusCode < 300
+	var beginning []byte
 	// After status 101 the body is the raw connection, and reading it could block forever.
 	if resp.Body != http.NoBody && resp.StatusCode != http.StatusSwitchingProtocols {
 		stop := time.AfterFunc(drainTime, cancel)
 		defer stop.Stop()
+		if !accepted && r.Secrets != nil {
+			beginning, _ = io.ReadAll(io.LimitReader(resp.Body, maxExaminedBytes)) // a part is enough
+		}
 		io.CopyN(cmp.Or(r.Response, io.Discard), resp.Body, maxResponseBytes)
 	}
 	resp.Body.Close()
@@ -190,20 +199,30 @@ func (c *Client) Do(ctx context.Context, r *Request) error {
 	if r.Record != nil {
 		r.Record.Status = resp.StatusCode
 	}
-	if resp.StatusCode >= 200 && resp.StatusCode < 300 {
+	if accepted {
 		return nil
 	}
-	return &push.Failure{Reason: push.Answered, Status: resp.StatusCode, After: httpclient.RetryAfter(resp.Header, time.Now())}
+	f := &push.Failure{Reason: push.Answered, Status: resp.StatusCode}
+	f.After = httpclient.RetryAfter(resp.Header, time.Now())
+	switch {
+	case len(beginning) == 0:
+	case c.guard.MayRead(state.remoteAddr()):
+		f.Response = excerpt(string(beginning), r.Secrets())
+	default:
+		f.ResponseWithheld = true
+	}
+	return f
 }
 
 // exchange sends the request and reads the response's headers. The returned function cancels the rest of the response.
-func (c *Client) exchange(ctx context.Context, u *url.URL, r *Request) (*http.Response, context.CancelFunc, error) {
+func (c *Client) exchange(
+	ctx context.Context, u *url.URL, r *Request, state *requestState,
+) (*http.Response, context.CancelFunc, error) {
 	p, err := c.pool(r.CA)
 	if err != nil {
 		return nil, nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
-	var state requestState
 	method := r.Method
 	method = cmp.Or(method, http.MethodPost)
 	req, err := http.NewRequestWithContext(state.follow(ctx), method, u.String(), bytes.NewReader(r.Body))

@@ -72,6 +72,7 @@ func signedRequest(d *push.Delivery, h http.Header, body []byte, now time.Time) 
 		Endpoint: d.Subscription.Endpoint, CA: settings.CA, Header: h, Body: body,
 		Record: d.Record, Status: &d.Status, Extra: d.Extra,
 	}
+	r.Secrets = func() []string { return secretsOf(d.Subscription, h) }
 	if settings.StandardWebhooks && settings.WebhookSalt != 0 && contentType(body) == jsonType {
 		h["Content-Type"] = []string{jsonType}
 	}

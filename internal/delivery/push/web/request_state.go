@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 	"net/http/httptrace"
+	"net/netip"
 	"sync/atomic"
 )
 
@@ -16,6 +17,7 @@ import (
 type requestState struct {
 	connecting atomic.Bool                 // stays true after a failed TLS handshake, or a timeout while connecting
 	socket     atomic.Pointer[net.TCPConn] // closing it resets the connection, until the response begins
+	remote     atomic.Pointer[net.Addr]    // of the connection; nil: there is none yet
 }
 
 // follow returns the context for the request. One trace has all hooks, because httptrace joins traces by reflection.
@@ -30,6 +32,7 @@ func (s *requestState) follow(ctx context.Context) context.Context {
 func (s *requestState) connected(got httptrace.GotConnInfo) {
 	s.connecting.Store(false)
 	conn := got.Conn
+	s.remote.Store(new(conn.RemoteAddr()))
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}
@@ -42,4 +45,12 @@ func (s *requestState) answered() {
 	if tcp := s.socket.Load(); tcp != nil {
 		_ = tcp.SetLinger(-1) // fails only if the connection is closed already
 	}
+}
+
+// remoteAddr returns the address at which the request was sent, or the zero value.
+func (s *requestState) remoteAddr() (at netip.AddrPort) {
+	if remote := s.remote.Load(); remote != nil && *remote != nil {
+		at, _ = netip.ParseAddrPort((*remote).String())
+	}
+	return at
 }

@@ -1,0 +1,104 @@
+package web
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"html"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// Error pages often quote the request. So the credentials are removed from a response before anything stores it, and
+// before it is cut, which would leave the beginning of a secret.
+
+const (
+	// maxExaminedBytes is enough to recognize a secret that begins at the end of the part that is shown.
+	maxExaminedBytes = api.MaxFailure + minPrefixBytes
+	// minSecretBytes is the length from which a part of a credential or a header is hidden. Shorter ones, such as the
+	// value of X-Version, would mask every second word.
+	minSecretBytes = 4
+	// minPrefixBytes is the length from which the beginning of a secret is hidden, as in an echo that was cut.
+	minPrefixBytes = 8
+)
+
+// secretsOf lists the credentials of a subscription, and the signatures among the headers of its request.
+func secretsOf(s *api.Subscription, h http.Header) []string {
+	parts := []string{s.SNS.UUID, s.SNS.Confirmation.Token, strings.TrimPrefix(s.Push.Secret, "whsec_")}
+	parts = slices.Concat(parts, s.Push.Secrets(), h[headerSignature], h["webhook-signature"])
+	for _, value := range slices.Clone(parts) { // such as "Bearer TOKEN", "sha256=SIGNATURE" or "a=COOKIE; b=COOKIE"
+		words := strings.FieldsFunc(value, func(r rune) bool { return strings.ContainsRune(" ,;=", r) })
+		parts = append(parts, words[min(1, len(words)):]...)
+		if encoded, isBasic := strings.CutPrefix(value, "Basic "); isBasic {
+			login, _ := base64.StdEncoding.DecodeString(encoded)
+			parts = append(parts, strings.SplitN(string(login), ":", 2)...)
+		}
+	}
+	var whole []string // hidden at any length
+	for _, credential := range api.CredentialsIn(s.Endpoint) {
+		decoded, _ := url.QueryUnescape(credential)
+		whole = append(whole, credential, decoded)
+	}
+	if u, err := url.Parse(s.Endpoint); err == nil && u.User != nil {
+		password, _ := u.User.Password()
+		whole = append(whole, password, u.User.Username()+":"+password)
+		parts = append(parts, u.User.Username())
+	}
+	return append(whole, slices.DeleteFunc(parts, func(part string) bool { return len(part) < minSecretBytes })...)
+}
+
+// formsOf returns the ways in which a response may quote a secret.
+func formsOf(secret string) []string {
+	unquoted := func(literal []byte) string { return string(literal[1 : len(literal)-1]) }
+	forHTML, _ := json.Marshal(secret)
+	inJSON := unquoted(api.CompactJSON(secret))
+	forms := []string{
+		secret, url.QueryEscape(secret), url.PathEscape(secret), html.EscapeString(secret),
+		inJSON, unquoted(forHTML), strings.ReplaceAll(inJSON, "/", `\/`),
+		base64.RawStdEncoding.EncodeToString([]byte(secret)), base64.RawURLEncoding.EncodeToString([]byte(secret)),
+	}
+	slices.Sort(forms)
+	return slices.Compact(forms)
+}
+
+// excerpt returns push.Failure.Response for the beginning of a response's body.
+func excerpt(response string, secrets []string) string {
+	hidden := make([]bool, min(len(response), api.MaxFailure))
+	for _, secret := range secrets {
+		for _, form := range formsOf(secret) {
+			markQuotes(hidden, response, form)
+		}
+	}
+	var shown strings.Builder
+	for i := range hidden {
+		switch {
+		case !hidden[i]:
+			shown.WriteByte(response[i])
+		case i == 0 || !hidden[i-1]:
+			shown.WriteString(api.Mask)
+		}
+	}
+	return api.ResponseText(shown.String())
+}
+
+// markQuotes marks the bytes of the response that belong to a secret, or to a long enough beginning of it.
+func markQuotes(hidden []bool, response, secret string) {
+	for at := range hidden {
+		n := 0
+		for n < len(secret) && at+n < len(response) && response[at+n] == secret[n] {
+			n++
+		}
+		if n < min(len(secret), minPrefixBytes) && at+n < len(response) {
+			continue
+		}
+		if n < min(len(secret), minSecretBytes) { // the response merely ends like the secret begins
+			continue
+		}
+		for i := at; i < min(at+n, len(hidden)); i++ {
+			hidden[i] = true
+		}
+	}
+}
