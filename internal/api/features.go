@@ -32,6 +32,9 @@ const FeatureUnreportedMetric = ClusterLevel(Level10)
 // FeatureFairness: Schedule.Fairness, ChangeVisibility.Retry, and the flag of an excused retry in a shard's snapshot.
 const FeatureFairness = SharedLevel(Level10)
 
+// FeatureTimedSessions: Session.Time, Send.Numbers, Publish.Session, and the timed sessions in a shard's snapshot.
+const FeatureTimedSessions = SharedLevel(Level10)
+
 // FeatureSkippedGroups: Replay.Skip, ReplayPage.Skips, and the skipped groups of a replay in a shard's snapshot.
 const FeatureSkippedGroups = SharedLevel(Level10)
 

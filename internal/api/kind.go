@@ -183,7 +183,7 @@ func (r Request) Repeatable() bool {
 	case *Send:
 		return c.Session.ID != 0 || allHaveDedupIDs(c.Attributes)
 	case *Publish:
-		return c.FIFO || (c.DedupWindow > 0 && allHaveDedupIDs(c.Attributes))
+		return c.FIFO || c.Session.Timed() || (c.DedupWindow > 0 && allHaveDedupIDs(c.Attributes))
 	case *Receive: // a repetition would find the message locked by the first attempt
 		if c.At != (Span{}) {
 			return false

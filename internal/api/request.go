@@ -52,6 +52,9 @@ type Send struct {
 
 	// RepeatOnly stores nothing. Unless the session has stored this request before, the refusal is ErrSession.
 	RepeatOnly bool `json:",omitempty"`
+
+	// Numbers is empty, unless a Joined send has a timed session. Each message is then a request, with its own number.
+	Numbers []uint64 `json:",omitempty"`
 }
 
 // ImportedSource is the Source of messages that were dead-lettered in another service.
@@ -379,6 +382,7 @@ type Publish struct {
 	Bodies      [][]byte
 	Attributes  []PackedAttributes `json:"Headers"` // empty, or one item for each message
 	Publication Publication
+	Session     Session `json:",omitzero"` // none, or a timed session
 	// AllowUnmatched lets the call succeed for messages that match no subscription. They get ids, and are not kept.
 	AllowUnmatched bool `json:",omitempty"`
 	Unordered      bool `json:"-"` // as in Send
@@ -445,7 +449,8 @@ func HandlesIn(call Call) *[]Handle {
 func WellFormed(call Call) bool {
 	switch c := call.(type) {
 	case *Send:
-		return len(c.Delays) == 0 || len(c.Delays) == len(c.Bodies) && !c.Joined
+		delaysFit := len(c.Delays) == 0 || (len(c.Delays) == len(c.Bodies) && !c.Joined)
+		return delaysFit && c.SessionFits(len(c.Bodies))
 	case *ChangeDelay:
 		return c.wellFormed()
 	case *ReplayPage:
@@ -458,6 +463,9 @@ func WellFormed(call Call) bool {
 	case *ChangeMessage:
 		return c.wellFormed()
 	case *Publish:
+		if c.Session.Timed() != (c.Session.ID != 0) {
+			return false
+		}
 		return (!c.FIFO || allHaveDedupIDs(c.Attributes)) && (c.DedupWindow <= 0 || c.HasDedupID())
 	case *Receive:
 		return !c.Joined || c.ReceiveOptions == ReceiveOptions{} && c.Attempt == DedupHash{}
@@ -543,7 +551,7 @@ type Share struct {
 	Indexes []uint16 // indexes of the messages in the Spread, in the order of their transfer numbers
 }
 
-// Session makes a Send idempotent. The shard that opened the session stores each request once, and gives every retry the reply of
+// Session makes a Send or a Publish idempotent. The shard stores each request once, and gives every retry the reply of
 // the first attempt, even after a change of leader.
 //
 // A producer chooses a random session id other than 0, and numbers its requests from 1 in the order in which it creates them. A
@@ -555,6 +563,10 @@ type Session struct {
 	Epoch  uint64 // as OpenSession returned it
 	Number uint64
 	Acked  uint64 // the producer has the replies to all requests below this number, so the shard may drop them
+
+	// Time makes the session timed. It is when the request was first sent, in Unix milliseconds, and a retry has the
+	// same. For the Epoch of such a session, see Queue.SessionEpoch.
+	Time uint64 `json:",omitempty"`
 }
 
 // Origin is the node and connection on which a prepared message arrived, so that its producer can be queried.

@@ -114,6 +114,10 @@ func TaggedFields(t *Tags, call Call) {
 		}
 		t.Flag(8, TagOnly, &c.GroupedDelay)
 		t.Flag(12, TagOnly, &c.RepeatOnly)
+		TagUint(t, 20, FeatureTimedSessions, &c.Session.Time)
+		if TagList(t, 21, FeatureTimedSessions, &c.Numbers) {
+			codec.Uints(t.Form, &c.Numbers)
+		}
 	case *Receive:
 		t.Flag(1, TagOrVariant, &c.Joined)
 		since := TagOnly
@@ -164,6 +168,13 @@ func TaggedFields(t *Tags, call Call) {
 		t.Flag(5, TagOrVariant, &c.DedupPerGroup)
 		t.Duration(10, FeatureTopicDedup, &c.DedupWindow)
 		t.Flag(11, FeatureReportedUnmatched, &c.ReportUnmatched)
+		if Tag(t, 20, FeatureTimedSessions, &c.Session) {
+			codec.Uint(t.Form, &c.Session.ID)
+			codec.Uint(t.Form, &c.Session.Epoch)
+			codec.Uint(t.Form, &c.Session.Number)
+			codec.Uint(t.Form, &c.Session.Acked)
+			codec.Uint(t.Form, &c.Session.Time)
+		}
 	case *ChangeDelay:
 		t.Flag(1, TagOnly, &c.FreeGroup)
 	case *ChangeMessage:

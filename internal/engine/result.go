@@ -158,6 +158,10 @@ func (m *Machine) completePublish(c *Call, index uint64, r *broker.Result) {
 		c.refuse(r.Err)
 		return
 	}
+	if r.Index != 0 { // its session has repeated it
+		m.completeSend(c, index, r)
+		return
+	}
 	m.stats.Published.Add(uint64(r.N - r.Duplicates))
 	m.stats.ByTopic.add(api.TopicID(c.req.Shard.Queue()), r.N-r.Duplicates)
 	if r.Duplicates > 0 {

@@ -86,6 +86,11 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 		change.Retry = false
 		c.req.Call = change
 	}
+	if session := api.SessionOf(c.req.Call); session.Timed() {
+		if err := c.r.checkTime(session); err != nil {
+			return shard, err
+		}
+	}
 	if c.r.SharedLevel() < api.RequiredLevel(c.req.Call) {
 		return shard, api.ErrUpgradePending
 	}
@@ -137,7 +142,7 @@ func (c *call) answered(reply *api.Reply, err error) {
 			c.refusal = err
 			c.continueInBackground()
 		} else {
-			c.done(nil, err)
+			c.done(nil, c.explainSession(c.queue, err))
 		}
 		return
 	}
@@ -179,7 +184,8 @@ func (c *call) Cancel() {
 // missing.
 func (c *call) run(ctx context.Context) (reply *api.Reply, err error) {
 	if publish, ok := c.req.Call.(*api.Publish); ok {
-		return c.publish(ctx, publish)
+		reply, err = c.publish(ctx, publish)
+		return reply, c.explainSession(nil, err)
 	}
 	err = c.r.onQueue(ctx, c.owner, c.name, func(q *api.Queue) error {
 		if c.r.level() < c.req.Call.Kind().Since() {

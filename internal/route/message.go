@@ -26,6 +26,11 @@ func (r *Router) prepare(q *api.Queue, call api.Call) error {
 		}
 		return checkSessions(q)
 	case *api.Send:
+		if c.Session.Timed() {
+			if err := r.checkTimedSend(q, c); err != nil {
+				return err
+			}
+		}
 		if !c.IgnoreQueueDelay {
 			c.Delay = cmp.Or(c.Delay, q.Attributes.Delay)
 			for i, delay := range c.Delays {
@@ -54,6 +59,9 @@ func (c *call) store(ctx context.Context, t *retrier) (*api.Reply, error) {
 	shards := c.r.shardsForSend(c.r.cfg.Meta.Table(), t.q, c.req.Call)
 	if len(shards) == 0 {
 		return nil, api.ErrSession
+	}
+	if api.SessionOf(c.req.Call).Timed() {
+		return c.storeTimed(ctx, t, shards[0])
 	}
 	if errors.Is(c.refusal, api.ErrSession) && shards[0].ID == c.req.Shard { // the first attempt has asked the owner
 		return c.sendToFormerOwners(ctx, t, c.refusal)

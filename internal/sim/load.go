@@ -17,6 +17,7 @@ type actor struct {
 	number      int
 	counter     int // number of bodies that it has generated
 	session     *session
+	timed       timedSession
 	keyRNG      stream            // draws all choices about groups and deduplication
 	unconfirmed []api.MessageKeys // the keys of its last send, if the outcome of that send is unknown
 	table       *meta.Table       // the metadata that it routes by; nil makes it fetch the newest
@@ -220,6 +221,8 @@ func (w *world) startClients(q *queue, lastNumber int) int {
 				a.afterThinkTime(a.produce)
 			case !q.delays && q.secondSet == 0 && a.rng.chance(40):
 				a.afterThinkTime(a.openSession)
+			case !q.delays && q.secondSet == 0 && a.usesTimedSession() && w.pair == nil && a.number%2 == 0:
+				a.afterThinkTime(a.sendInTimedSession)
 			default:
 				a.afterThinkTime(a.send)
 			}

@@ -96,6 +96,6 @@ func (a *actor) drawEvents(t *topic) (*api.Publish, *check.Op) {
 // isDedupShardOn reports whether the shard is the deduplication shard of a topic that the table has on this set.
 func (w *world) isDedupShardOn(table *meta.Table, set api.SetID, shard api.ShardID) bool {
 	return slices.ContainsFunc(w.topics, func(t *topic) bool {
-		return t.hasPolicies && t.id.DedupShard() == shard && table.TopicByID(t.id).Set == set
+		return t.id.DedupShard() == shard && table.TopicByID(t.id).Set == set
 	})
 }

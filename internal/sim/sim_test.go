@@ -70,6 +70,7 @@ func neverHappened(sum *Summary) (names []string) {
 		sprint("raised from level ", api.FloorLevel, " to ", api.NewestLevel),
 	}
 	for _, name := range append(levels,
+		"sends in a timed session", "publishes in a timed session", "requests repeated in a timed session",
 		"decisions remembered",
 		"leaders", "starts from an image", "starts with a shortened log", "dead-letter transfers", "reasons of dead letters compared", "headers compared", "sources of imported dead letters compared", "rewinds", "locks changed", "queries", "undecided to the end", "sends repeated", "publishes",
 		"publishes that nobody wants", "publishes without a subscription", "subscriptions ended", "forwarded by copy", "forwarded by reference", "messages spread as one", "overdue in an outbox", "too long in an outbox", "lost messages",

@@ -194,8 +194,15 @@ func (a *actor) drawPublish(t *topic) (*api.Publish, *check.Op) {
 // publish publishes again and again.
 func (a *actor) publish(t *topic) {
 	publish, op := a.drawPublish(t)
+	ask := func(call api.Call, done func(answer)) { a.ask(call, time.Second, done) }
+	if !publish.Deduplicates() && a.usesTimedSession() {
+		publish.Session = a.nextTimedRequest()
+		op.Session = true
+		ask = a.askInSession
+		a.w.stats.hit("publishes in a timed session")
+	}
 	a.invoke(op)
-	a.ask(publish, time.Second, func(ans answer) {
+	ask(publish, func(ans answer) {
 		switch {
 		case ans.outcome == check.OK:
 			op.IDs, op.Sequences = ans.reply.IDs, ans.reply.Sequences

@@ -110,7 +110,7 @@ func (t *ownership) refuses(call api.Call) *api.Error {
 	switch c := call.(type) {
 	case *api.Send:
 		if c.Session.ID != 0 {
-			return t.refusesKey(api.DedupKey(c.Session.ID))
+			return t.refusesSession(c)
 		}
 	case *api.Prepare:
 	case *api.OpenSession:
@@ -124,6 +124,15 @@ func (t *ownership) refuses(call api.Call) *api.Error {
 	}
 	if t.sealed {
 		return api.ErrSealed
+	}
+	return nil
+}
+
+func (t *ownership) refusesSession(c *api.Send) *api.Error {
+	for i := range c.Requests() {
+		if refusal := t.refusesKey(c.Request(i).Key()); refusal != nil {
+			return refusal
+		}
 	}
 	return nil
 }

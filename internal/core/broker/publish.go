@@ -35,6 +35,8 @@ func (b *Broker) publish(op *command.Op, c *api.Publish, r *Result, out *Output)
 	switch {
 	case !b.admits(ownership):
 		r.Err = ownership.notServedError()
+	case b.answersRepeat(op, c, r, out):
+		return
 	case b.lacksSubscriptions(op.Shard, c) && !b.mayBeRepeat(op.Shard, c),
 		(c.AllowUnmatched || c.Deduplicates()) && b.dropped.has(op.Shard):
 		r.Err = api.ErrNoSubscription
@@ -62,6 +64,7 @@ func (b *Broker) publish(op *command.Op, c *api.Publish, r *Result, out *Output)
 	for _, s := range b.kept {
 		b.placeInHistory(s, out)
 	}
+	b.recordPublish(op, c, out)
 }
 
 // lacksSubscriptions reports whether the topic must refuse new messages because nothing could get them.

@@ -8,7 +8,11 @@ import (
 )
 
 func (b *Broker) send(s *shard, op *command.Op, c *api.Send, r *Result, out *Output) {
-	if c.Session.ID != 0 && b.repeated(s, c.Session, r) {
+	if len(c.Numbers) > 0 && !s.allNew(c) {
+		r.Err = api.ErrNotJoinable
+		return
+	}
+	if c.Session.ID != 0 && len(c.Numbers) == 0 && b.repeated(s, c.Session, r) {
 		b.recallStored(s, op, r, out)
 		return
 	}
@@ -29,11 +33,7 @@ func (b *Broker) send(s *shard, op *command.Op, c *api.Send, r *Result, out *Out
 		return
 	}
 	if c.Session.ID != 0 {
-		sent := queue.Sent{Index: b.index, Slot: op.First, N: op.N}
-		if id := b.firstID(op); b.following != nil {
-			sent = queue.Sent{Set: id.Set(), Index: id.Index(), Slot: id.Slot(), N: op.N}
-		}
-		s.RecordRequest(c.Session, sent)
+		b.recordSend(s, op, c)
 	}
 	r.FirstSlot, r.N = op.First, op.N
 	b.recordNewestID(s.ownership, op)

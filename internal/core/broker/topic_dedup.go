@@ -9,8 +9,8 @@ import (
 	"github.com/opencmq/cmq/internal/core/queue"
 )
 
-// A topic keeps its deduplication ids in a deduplication shard, which the first publish with an id creates. A FIFO
-// topic also keeps its last sequence number there.
+// A topic keeps its deduplication ids in a deduplication shard, which the first publish with an id creates. Its timed
+// sessions are there too, and the last sequence number of a FIFO topic.
 // That shard has the form of an inactive subscription. So it never gets a message, and snapshots, relocations, mirrors and backups
 // carry it like every other member of the topic's placement unit.
 
@@ -42,16 +42,22 @@ func (b *Broker) newDedupShard(topic api.ShardID) *shard {
 	return b.newShard(dedupShardOf(topic), c, b.ownershipOf(topic))
 }
 
-// matchWithoutDuplicates is match for a publish that deduplicates. It remembers the deduplication ids of the new
-// messages, and sets r.Stored.
-func (b *Broker) matchWithoutDuplicates(op *command.Op, c *api.Publish, r *Result, out *Output) (err *api.Error) {
-	id := dedupShardOf(op.Shard)
+// openDedupShard returns the deduplication shard of a topic, and first creates it if necessary.
+func (b *Broker) openDedupShard(topic api.ShardID) (api.ShardID, *shard) {
+	id := dedupShardOf(topic)
 	s := b.shards[id]
 	if s == nil {
-		s = b.newDedupShard(op.Shard)
+		s = b.newDedupShard(topic)
 		b.clearTombstone(id)
 		b.insert(id, s)
 	}
+	return id, s
+}
+
+// matchWithoutDuplicates is match for a publish that deduplicates. It remembers the deduplication ids of the new
+// messages, and sets r.Stored.
+func (b *Broker) matchWithoutDuplicates(op *command.Op, c *api.Publish, r *Result, out *Output) (err *api.Error) {
+	id, s := b.openDedupShard(op.Shard)
 	// This precedes touch, which would drop the ids that are older than a window that has been raised since.
 	if wanted := dedupAttributes(c); s.Attributes().Dedup != wanted.Dedup {
 		b.saveForSnapshot(id, s)

@@ -60,19 +60,26 @@ func (s *Shard) AppendSessions(b []byte) []byte {
 	return s.appendSessions(b)
 }
 
-// ForgetSessions drops the sessions whose ids belong to another shard. Their epochs are not reused.
+// ForgetSessions drops the opened sessions whose ids belong to another shard. Their epochs are not reused.
 func (s *Shard) ForgetSessions(foreign func(api.DedupKey) bool) {
 	if s.sessions != nil {
 		s.sessions.list = slices.DeleteFunc(s.sessions.list, func(e session) bool { return foreign(api.DedupKey(e.id)) })
 	}
 }
 
-// InheritSessions reads what AppendSessions wrote on the set from, and takes over the sessions for which mine is true. It changes
-// nothing if the data cannot be decoded.
+// InheritSessions reads what AppendSessions wrote on the set from, and takes over the sessions for which mine is
+// true, and all timed sessions. It changes nothing if the data cannot be decoded.
 func (s *Shard) InheritSessions(r *codec.Reader, from api.SetID, mine func(api.DedupKey) bool) {
 	var old Shard
 	old.readSessions(r)
-	if r.Bad() || old.sessions == nil {
+	if r.Bad() {
+		return
+	}
+	if old.timed != nil {
+		old.timed.setOrigin(from)
+		s.makeTimed().inherit(old.timed)
+	}
+	if old.sessions == nil {
 		return
 	}
 	if s.sessions == nil {
@@ -111,10 +118,14 @@ func (t *sessions) setOrigin(set api.SetID) {
 		return
 	}
 	for _, e := range t.list {
-		for i := range e.done {
-			if e.done[i].set == 0 {
-				e.done[i].set = set
-			}
+		e.setOrigin(set)
+	}
+}
+
+func (e *results) setOrigin(set api.SetID) {
+	for i := range e.done {
+		if e.done[i].set == 0 {
+			e.done[i].set = set
 		}
 	}
 }

@@ -60,6 +60,7 @@ func (s *Shard) SetLocation(at PreparedMessage) {
 // the shard that received them. It reports whether staged has all of them.
 func (s *Shard) AdoptStaged(staged *Shard, from api.SetID) (whole bool) {
 	s.sessions.setOrigin(from)
+	s.timed.setOrigin(from)
 	var ids []api.MsgID
 	s.EachPrepared(func(h PreparedMessage) bool {
 		ids = append(ids, h.ID)

@@ -9,7 +9,7 @@ import (
 // Weight returns the approximate number of entries in the shard's snapshot. The cost of AppendSnapshot grows with it.
 func (s *Shard) Weight() int {
 	n := s.flights.len() + len(s.transfers.list()) + s.prepared.len() + s.sessions.weight() + s.groups.len() + s.dedupIDs.len() + s.attempts.len()
-	n += s.main.skip().weight() + s.main.purged().weight()
+	n += s.main.skip().weight() + s.main.purged().weight() + s.timed.weight()
 	if s.delayed != nil {
 		n += sorted.AsMap(&s.delayed.lanes).Len() + s.delayed.spent.n + s.delayed.Len()
 	}
@@ -33,6 +33,7 @@ func (s *Shard) Freeze() Shard {
 		groups: s.groups.copy(), dedupIDs: s.dedupIDs.copy(), attempts: s.attempts.copy(), failed: s.failed.copy(),
 		ages: s.ages.copy(), decisions: s.decisions.copy(),
 	}
+	c.timed = s.timed.freeze()
 	if s.job != nil {
 		job := *s.job
 		c.job = &job

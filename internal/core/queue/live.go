@@ -95,6 +95,7 @@ func (s *Shard) Holds(h api.Handle) bool {
 func (s *Shard) Numbers() [16]uint64 {
 	l := &s.main
 	opened, uses := s.sessions.numbers()
+	uses += s.timed.number()
 	return [...]uint64{
 		l.low, l.floor, l.age, l.cursor, l.tail, l.skip().n + l.purged().n<<32, s.sent, s.counter,
 		uint64(s.flights.len()), s.returned.n + s.failed.len()<<32, s.transfers.total() + s.transfers.number()<<32, s.pending() - l.pending(),

@@ -12,13 +12,13 @@ import (
 const (
 	// window is the number of requests that a session may have outstanding. The shard keeps that many results.
 	window = 1024
-	// maxSessions is the number of sessions that a shard keeps; the least recently used is evicted. At 24 bytes per result that a
-	// producer has not acknowledged, a shard holds at most 24 MiB, and usually a thousandth of that.
+	// maxSessions is the number of sessions that a shard keeps; the least recently used is evicted. At 40 bytes per
+	// unacknowledged result, a shard holds at most 40 MiB, and usually a thousandth of that.
 	maxSessions = 1024
 )
 
-// sessions holds the producer sessions of a shard: the results of recent sends, so that a retried send is stored once. It is
-// allocated when the first session is opened.
+// sessions holds the opened sessions of a shard: the results of recent sends, so that a retried send is stored once.
+// It is allocated when the first session is opened.
 //
 // Epochs are never reused. A request of a session that was evicted or taken over is therefore always recognized, and never mistaken
 // for a new request.
@@ -32,8 +32,13 @@ type session struct {
 	id    uint64
 	epoch uint64
 	used  uint64 // value of sessions.uses at its last use
-	low   uint64 // the results of requests below it are forgotten
-	done  []sent // requests from low on, by number
+	results
+}
+
+// results holds the results of a session's recent requests.
+type results struct {
+	low  uint64 // the results of requests below it are forgotten
+	done []sent // requests from low on, by number
 }
 
 // sent is the result of a stored request: its messages are in n slots of the log entry at index.
@@ -43,6 +48,8 @@ type sent struct {
 	set    api.SetID // 0: the shard's own set
 	slot   uint16
 	n      uint16
+
+	unmatched string // see Sent
 }
 
 func (t *sessions) find(id uint64) (int, bool) {
@@ -63,7 +70,7 @@ func (s *Shard) OpenSession(id uint64) (epoch uint64) {
 		t.list = slices.Insert(t.list, i, session{id: id})
 	}
 	t.uses++
-	t.list[i] = session{id: id, epoch: t.opened, used: t.uses, low: 1}
+	t.list[i] = session{id: id, epoch: t.opened, used: t.uses, results: results{low: 1}}
 	return t.opened
 }
 
@@ -92,28 +99,45 @@ type Sent struct {
 	Index uint64
 	Slot  uint16
 	N     int
+
+	// Unmatched has a bit for each message of a publish that was reported as unmatched, from the lowest bit of the first
+	// byte on. It is empty if there is none.
+	Unmatched string
 }
 
 // LookupRequest looks up a request of a session. If known is true, the request was already stored and answer is its result. The
 // error is ErrSession if there is no such session, and ErrRequestOld if the result may have been forgotten.
+// For a timed session, ErrSessionForgotten takes the place of ErrSession.
 func (s *Shard) LookupRequest(of api.Session) (answer Sent, known bool, err *api.Error) {
+	if of.Timed() {
+		return s.timed.lookup(of)
+	}
 	e := s.session(of)
 	if e == nil {
 		return Sent{}, false, api.ErrSession
 	}
 	s.sessions.uses++
 	e.used = s.sessions.uses
+	e.advance(of)
+	return e.lookup(of.Number)
+}
+
+// advance forgets the results that a request acknowledges, or that are outside its window.
+func (e *results) advance(of api.Session) {
 	e.raise(min(of.Acked, of.Number))
 	if of.Number >= window {
 		e.raise(of.Number - window + 1)
 	}
-	if of.Number < e.low {
+}
+
+func (e *results) lookup(number uint64) (answer Sent, known bool, err *api.Error) {
+	if number < e.low {
 		return Sent{}, false, api.ErrRequestOld
 	}
-	at, known := e.find(of.Number)
+	at, known := e.find(number)
 	if known {
 		d := &e.done[at]
-		answer = Sent{d.set, d.index, d.slot, int(d.n)}
+		answer = Sent{d.set, d.index, d.slot, int(d.n), d.unmatched}
 	}
 	return answer, known, nil
 }
@@ -132,20 +156,31 @@ func (s *Shard) session(of api.Session) *session {
 
 // RecordRequest records the result of a request that LookupRequest did not know.
 func (s *Shard) RecordRequest(of api.Session, a Sent) {
+	if of.Timed() {
+		s.makeTimed().record(of, a)
+		return
+	}
 	e := s.session(of)
 	at, _ := e.find(of.Number)
 	if at < len(e.done) {
 		e.done = slices.Clone(e.done) // a frozen copy may share the slice, so only appending is safe in place
 	}
-	e.done = slices.Insert(e.done, at, sent{of.Number, a.Index, a.Set, a.Slot, uint16(a.N)})
+	e.done = slices.Insert(e.done, at, sent{of.Number, a.Index, a.Set, a.Slot, uint16(a.N), ""})
 }
 
-func (e *session) find(number uint64) (int, bool) {
+func (s *Shard) makeTimed() *timedSessions {
+	if s.timed == nil {
+		s.timed = new(timedSessions)
+	}
+	return s.timed
+}
+
+func (e *results) find(number uint64) (int, bool) {
 	return slices.BinarySearchFunc(e.done, number, func(d sent, number uint64) int { return cmp.Compare(d.number, number) })
 }
 
 // raise forgets the results of requests below low.
-func (e *session) raise(low uint64) {
+func (e *results) raise(low uint64) {
 	if low <= e.low {
 		return
 	}
@@ -189,6 +224,7 @@ const indexBits = 40
 
 // appendSessions appends the snapshot section for sessions.
 func (s *Shard) appendSessions(b []byte) []byte {
+	b = s.timed.append(b)
 	t := s.sessions
 	if t == nil {
 		return appendNumbers(b, 0)
@@ -197,27 +233,36 @@ func (s *Shard) appendSessions(b []byte) []byte {
 	last := uint64(0)
 	for i := range t.list {
 		e := &t.list[i]
-		b = appendNumbers(b, e.id-last, e.epoch, e.used, e.low, uint64(len(e.done)))
+		b = e.appendResults(appendNumbers(b, e.id-last, e.epoch, e.used))
 		last = e.id
-		number := uint64(0)
-		for _, d := range e.done {
-			b = appendNumbers(b, d.number-number, d.index|uint64(d.set)<<indexBits, uint64(d.slot), uint64(d.n))
-			number = d.number
-		}
+	}
+	return b
+}
+
+func (e *results) appendResults(b []byte) []byte {
+	b = appendNumbers(b, e.low, uint64(len(e.done)))
+	number := uint64(0)
+	for _, d := range e.done {
+		b = appendNumbers(b, d.number-number, d.index|uint64(d.set)<<indexBits, uint64(d.slot), uint64(d.n))
+		number = d.number
 	}
 	return b
 }
 
 func (s *Shard) readSessions(r *codec.Reader) {
 	opened := r.Uvarint()
+	if opened == hasTimedSessions {
+		s.timed = readTimedSessions(r)
+		opened = r.Uvarint()
+	}
 	if opened == 0 {
 		return
 	}
 	t := &sessions{opened: opened, uses: r.Uvarint()}
 	last := uint64(0)
 	for n := r.Count(5); n > 0; n-- {
-		e := session{id: last + r.Uvarint(), epoch: r.Uvarint(), used: r.Uvarint(), low: r.Uvarint()}
-		e.readDone(r)
+		e := session{id: last + r.Uvarint(), epoch: r.Uvarint(), used: r.Uvarint()}
+		e.readResults(r)
 		if len(t.list) > 0 && e.id <= last || len(t.list) == maxSessions || e.epoch == 0 || e.epoch > t.opened || e.used > t.uses || e.low == 0 {
 			r.Fail()
 			return
@@ -228,7 +273,8 @@ func (s *Shard) readSessions(r *codec.Reader) {
 	s.sessions = t
 }
 
-func (e *session) readDone(r *codec.Reader) {
+func (e *results) readResults(r *codec.Reader) {
+	e.low = r.Uvarint()
 	last := e.low - 1
 	number := uint64(0)
 	for n := r.Count(4); n > 0; n-- {

@@ -34,6 +34,8 @@ type Shard struct {
 	replay    *Replay       // the newest; nil: there was none
 	ages      *ages         // nil: the shard does not record them
 
+	timed *timedSessions // nil: no request of a timed session was ever stored
+
 	dedupIDs *recentIDs // nil: none; the value of an entry is a Stored
 	attempts *recentIDs // nil: none; see attempts.go
 

@@ -27,6 +27,7 @@ import (
 //	next, n, n × (number, run)    dead messages, by number
 //	n, n × (run, reason)          waiting dead letters, by position; only if the counter has the flag hasWaiting
 //	n, n × prepared               by id
+//	timed sessions                only if there have been any; see timed_sessions.go
 //	opened, uses, n, n × session  by id; only 0 if no session was ever opened
 //	replay                        only if the counter has the flag hasReplay; see replay_snapshot.go
 //	ages                          only if the counter has the flag hasAges; see ages.go

@@ -29,12 +29,16 @@ func (c *call) publish(read func() ([][]byte, error), answer func(*api.Reply) er
 	if err != nil {
 		return err
 	}
+	session, err := c.timedSession()
+	if err != nil {
+		return err
+	}
 	allowUnmatched, err := c.boolean("allowUnmatched")
 	if err != nil {
 		return err
 	}
 	return c.start(topic, &api.Publish{
-		Bodies: bodies, Attributes: attributes, Publication: publication,
+		Bodies: bodies, Attributes: attributes, Publication: publication, Session: session,
 		ReportUnmatched: allowUnmatched != nil && *allowUnmatched,
 	}, answer)
 }

@@ -127,7 +127,7 @@ func (c *call) confirmSend(reply *api.Reply) {
 
 // bodyParameter returns the name under which the request has its bodies.
 func (c *call) bodyParameter() string {
-	return c.either("msgBody", "msgBodyWithAttributes")
+	return c.either(c.either("msgBody", "msgBodyWithAttributes"), "msgBodyInSession")
 }
 
 // either returns the name under which the request has a required parameter. A client that sends typed or system attributes uses the

@@ -36,7 +36,15 @@ func (c *call) session() (s api.Session, err error) {
 	if err != nil {
 		return s, err
 	}
-	s.Epoch, err = c.positive("sessionEpoch")
+	s.Time, _, err = c.unsigned("sessionTime")
+	if err != nil {
+		return s, err
+	}
+	if s.Timed() {
+		s.Epoch, _, err = c.unsigned("sessionEpoch")
+	} else {
+		s.Epoch, err = c.positive("sessionEpoch")
+	}
 	if err != nil {
 		return s, err
 	}
@@ -46,6 +54,14 @@ func (c *call) session() (s api.Session, err error) {
 	}
 	s.Acked, _, err = c.unsigned("sessionAcked")
 	return s, err
+}
+
+// timedSession reads the session of a publish. A topic has no opened sessions, and ignores their parameters.
+func (c *call) timedSession() (api.Session, error) {
+	if at, _, err := c.unsigned("sessionTime"); err != nil || at == 0 {
+		return api.Session{}, err
+	}
+	return c.session()
 }
 
 // positive reads a required non-zero uint64.

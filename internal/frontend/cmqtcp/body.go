@@ -94,7 +94,8 @@ func (v *sendView) merge(b []byte) error {
 		switch {
 		case f.isData(1):
 			v.queue, v.hasQueue = f.data, true
-		case f.isData(2), f.isData(fieldBodyWithAttributes), v.batch && f.isData(fieldBodyWithDelay):
+		case f.isData(2), f.isData(fieldBodyWithAttributes), f.isData(fieldBodyInSession),
+			v.batch && f.isData(fieldBodyWithDelay):
 			if !v.batch {
 				v.bodies = v.bodies[:0]
 			}
@@ -129,6 +130,7 @@ func mergeField(lists *frontend.FieldLists, f *fields) {
 type sessionView struct {
 	given                      bool
 	id, epoch, number, acked   uint64
+	time                       uint64
 	hasID, hasEpoch, hasNumber bool
 }
 
@@ -145,6 +147,8 @@ func (v *sessionView) merge(b []byte) error {
 			v.number, v.hasNumber = f.int, true
 		case f.isInt(4):
 			v.acked = f.int
+		case f.isInt(5):
+			v.time = f.int
 		}
 	}
 	return f.err
@@ -316,6 +320,7 @@ type publishView struct {
 	tags     [][]byte
 	key      []byte // routing_key
 	hasKey   bool
+	session  sessionView
 	lists    frontend.FieldLists
 
 	allowUnmatched bool
@@ -327,7 +332,7 @@ func (v *publishView) merge(b []byte) error {
 		switch {
 		case f.isData(1):
 			v.topic, v.hasTopic = f.data, true
-		case f.isData(2), f.isData(fieldBodyWithAttributes):
+		case f.isData(2), f.isData(fieldBodyWithAttributes), f.isData(fieldBodyInSession):
 			if !v.batch {
 				v.bodies = v.bodies[:0]
 			}
@@ -338,6 +343,10 @@ func (v *publishView) merge(b []byte) error {
 			v.key, v.hasKey = f.data, true
 		case f.isInt(fieldAllowUnmatched):
 			v.allowUnmatched = f.int != 0
+		case f.isData(fieldSession):
+			if err := v.session.merge(f.data); err != nil {
+				return err
+			}
 		default:
 			mergeField(&v.lists, &f)
 		}

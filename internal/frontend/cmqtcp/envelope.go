@@ -61,13 +61,14 @@ const (
 	fieldRetryAfter       = 10011
 	fieldWide             = 10012
 
-	fieldSession = 10000 // within the body of a send
+	fieldSession = 10000 // within the body of a send or publish
 
 	fieldAllowUnmatched = 10110 // within the body of a publish
 	// Within the body of a send or publish: the first of frontend.FieldLists, which have consecutive numbers, and the second number of msgBody.
 	// A client that sends typed or system attributes uses that number, so that a server that would ignore them finds no body.
 	fieldHeaders            = 10001
 	fieldBodyWithAttributes = 10100
+	fieldBodyInSession      = 10120 // the same for a request of a timed session
 	// Within the body of a batch send: one delay for each message, and for the same reason a third number of msgBody.
 	fieldBodyWithDelay = 10101
 	fieldDelays        = 10102

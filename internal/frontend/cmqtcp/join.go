@@ -35,6 +35,10 @@ type joinGroup struct {
 func (c *conn) join(r *request) {
 	for i := range c.groups {
 		if u := &c.groups[i]; u.first.canJoin(r) {
+			if !u.first.sharesSession(r) { // a second group for the queue would change the order of its sends
+				c.startJoined()
+				break
+			}
 			u.last.joined, u.last = r, r
 			u.n++
 			if u.n >= min(maxJoined, c.server.config.MaxJoined) {
@@ -60,6 +64,11 @@ func (r *request) canJoin(o *request) bool {
 		return r.poll.lock == o.poll.lock
 	}
 	return true
+}
+
+// sharesSession reports whether two requests have no session, or the same timed session and the same time.
+func (r *request) sharesSession(o *request) bool {
+	return r.session.ID == o.session.ID && r.session.Epoch == o.session.Epoch && r.session.Time == o.session.Time
 }
 
 // startJoined starts all waiting groups. Deletes go first, because they free space for sends. Sends go before receives, because they
@@ -108,18 +117,24 @@ func (u joinGroup) start() {
 	}
 }
 
-// shardDependsOnKeys reports whether the keys of a message choose among several shards of the request's queue. Sends to such a queue
-// are not joined, because the replica set of one shard may be unavailable.
+// shardDependsOnKeys reports whether the keys or the session of a message choose among several shards of the
+// request's queue. Such sends are not joined, because the replica set of one shard may be unavailable.
 func (r *request) shardDependsOnKeys() bool {
 	q := r.c.server.config.Backend.KnownQueue(r.target)
-	return q != nil && len(q.Shards) > 1 && q.Attributes.Keyed()
+	return q != nil && len(q.Shards) > 1 && (q.Attributes.Keyed() || (r.session.Timed() && len(q.ActiveShards()) > 1))
 }
 
 // joinSends returns the call that sends the messages of several requests.
 func joinSends(members []*request) *api.Send {
-	send := &api.Send{Bodies: make([][]byte, len(members)), Joined: true}
+	send := &api.Send{Bodies: make([][]byte, len(members)), Joined: true, Session: members[0].session}
+	if send.Session.Timed() {
+		send.Numbers = make([]uint64, len(members))
+	}
 	for i, r := range members {
 		send.Bodies[i] = r.body[0]
+		if send.Session.Timed() {
+			send.Numbers[i] = r.session.Number
+		}
 		if r.attributes == nil {
 			continue
 		}
@@ -152,7 +167,7 @@ func (u joinGroup) copyBodies() {
 func (r *request) startSingle() {
 	switch r.cmd {
 	case cmdSend:
-		r.start(&api.Send{Bodies: r.body[:], Attributes: r.attributes}, r.sent)
+		r.start(&api.Send{Bodies: r.body[:], Attributes: r.attributes, Session: r.session}, r.sent)
 	case cmdDelete:
 		r.start(&api.Delete{Handles: r.handle[:]}, r.deleted)
 	default:
@@ -238,6 +253,7 @@ func (j *joinedCall) sent(reply *api.Reply, err error) {
 
 // concernsOneMessage reports whether a send was refused, with nothing stored, for the size or the keys of a message, so that its other
 // messages may be acceptable. The router refuses such a send before its Start returns, so the separate sends keep their order.
+// The refusals of a timed session count too. Only those of repeated or forgotten requests come later.
 func concernsOneMessage(err error) bool {
 	var refusal *api.Error
 	return errors.Is(err, api.ErrMsgSize) || errors.Is(err, api.ErrUpgradePending) ||

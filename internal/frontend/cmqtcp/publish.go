@@ -29,9 +29,13 @@ func (c *conn) publish(owned bool) {
 	if !c.mayKeepFrame(r, owned) {
 		copyAll(v.bodies)
 	}
-	r.start(&api.Publish{
+	publish := &api.Publish{
 		Bodies: v.bodies, Attributes: r.attributes, Publication: publication, ReportUnmatched: v.allowUnmatched,
-	}, r.sent)
+	}
+	if v.session.time != 0 { // a topic has no opened sessions, and ignores their fields
+		publish.Session = v.session.session()
+	}
+	r.start(publish, r.sent)
 }
 
 // checkPublish reads and checks the body.
@@ -54,6 +58,9 @@ func (c *conn) checkPublish(r *request, v *publishView) (p api.Publication, refu
 		return p, refused
 	}
 	r.size, refused = c.checkBodies(v.bodies, v.batch, false)
+	if refused == nil && v.session.time != 0 {
+		refused = v.session.check()
+	}
 	if refused != nil {
 		return p, refused
 	}

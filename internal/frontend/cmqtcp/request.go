@@ -28,6 +28,7 @@ type request struct {
 
 	body       [1][]byte              // inline storage for the body of a single send
 	attributes []api.PackedAttributes // of a send or publish: nil, or one item for each message
+	session    api.Session            // of a send that may be joined
 	handle     [1]api.Handle          // inline storage for a single handle
 	receive    poll                   // inline storage that poll points to
 

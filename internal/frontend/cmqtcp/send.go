@@ -35,7 +35,9 @@ func (c *conn) send(owned bool) {
 		return
 	}
 	owned = c.mayKeepFrame(r, owned)
-	if !v.batch && v.transaction == 0 && v.delay == 0 && !v.session.given && (len(r.attributes) == 0 || r.hasKeys) {
+	hasOpenedSession := v.session.given && v.session.time == 0
+	if !v.batch && v.transaction == 0 && v.delay == 0 && !hasOpenedSession && (len(r.attributes) == 0 || r.hasKeys) {
+		r.session = v.session.session()
 		r.body[0], r.aliasesBuffer = v.bodies[0], !owned
 		c.join(r)
 		return

@@ -66,5 +66,5 @@ func (v *sessionView) check() *api.Error {
 }
 
 func (v *sessionView) session() api.Session {
-	return api.Session{ID: v.id, Epoch: v.epoch, Number: v.number, Acked: v.acked}
+	return api.Session{ID: v.id, Epoch: v.epoch, Number: v.number, Acked: v.acked, Time: v.time}
 }

@@ -18,18 +18,18 @@ func ShardsForSend(q *api.Queue, call api.Call, turn uint64) []api.Shard {
 	if len(q.Shards) <= 1 {
 		return q.Shards
 	}
-	session := uint64(0)
+	var session api.Session
 	switch c := call.(type) {
 	case *api.Send:
 		if q.ShardedByKey() {
 			return onlyShard(DivideSend(q, c, turn))
 		}
-		session = c.Session.ID
+		session = c.Session
 	case *api.OpenSession:
-		session = c.ID
+		session.ID = c.ID
 	}
-	if session != 0 {
-		return []api.Shard{q.ShardForKey(api.DedupKey(session))}
+	if session.ID != 0 {
+		return []api.Shard{q.ShardForKey(session.Key())}
 	}
 	return rotated(q.ActiveShards(), turn)
 }

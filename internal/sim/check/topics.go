@@ -90,6 +90,7 @@ func (c *checker) indexTopics() {
 func (c *checker) indexPublish(op *Op) {
 	for _, s := range c.subscriptions[op.Queue] {
 		send := &Op{ID: op.ID, Client: op.Client, Kind: Send, Queue: s.Queue, Phase: op.Phase, Call: op.Call, Return: op.Return, Outcome: op.Outcome}
+		send.Session = op.Session
 		if op.Outcome == OK && s.end != nil { // undelivered messages are discarded with the subscription
 			send.Outcome, send.Return = Info, Never
 		}

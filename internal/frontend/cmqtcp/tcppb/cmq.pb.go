@@ -486,6 +486,7 @@ type SendMsg struct {
 	MsgAttributes         []string               `protobuf:"bytes,10005,rep,name=msg_attributes,json=msgAttributes" json:"msg_attributes,omitempty"`
 	MsgSystemAttributes   []string               `protobuf:"bytes,10006,rep,name=msg_system_attributes,json=msgSystemAttributes" json:"msg_system_attributes,omitempty"`
 	MsgBodyWithAttributes []byte                 `protobuf:"bytes,10100,opt,name=msg_body_with_attributes,json=msgBodyWithAttributes" json:"msg_body_with_attributes,omitempty"`
+	MsgBodyInSession      []byte                 `protobuf:"bytes,10120,opt,name=msg_body_in_session,json=msgBodyInSession" json:"msg_body_in_session,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -611,6 +612,13 @@ func (x *SendMsg) GetMsgBodyWithAttributes() []byte {
 	return nil
 }
 
+func (x *SendMsg) GetMsgBodyInSession() []byte {
+	if x != nil {
+		return x.MsgBodyInSession
+	}
+	return nil
+}
+
 type BatchSendMsg struct {
 	state                 protoimpl.MessageState `protogen:"open.v1"`
 	QueueName             *string                `protobuf:"bytes,1,req,name=queue_name,json=queueName" json:"queue_name,omitempty"`
@@ -628,6 +636,7 @@ type BatchSendMsg struct {
 	MsgBodyWithAttributes [][]byte               `protobuf:"bytes,10100,rep,name=msg_body_with_attributes,json=msgBodyWithAttributes" json:"msg_body_with_attributes,omitempty"`
 	MsgBodyWithDelay      [][]byte               `protobuf:"bytes,10101,rep,name=msg_body_with_delay,json=msgBodyWithDelay" json:"msg_body_with_delay,omitempty"`
 	DelaySecondsList      []int64                `protobuf:"varint,10102,rep,name=delay_seconds_list,json=delaySecondsList" json:"delay_seconds_list,omitempty"`
+	MsgBodyInSession      [][]byte               `protobuf:"bytes,10120,rep,name=msg_body_in_session,json=msgBodyInSession" json:"msg_body_in_session,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -763,6 +772,13 @@ func (x *BatchSendMsg) GetMsgBodyWithDelay() [][]byte {
 func (x *BatchSendMsg) GetDelaySecondsList() []int64 {
 	if x != nil {
 		return x.DelaySecondsList
+	}
+	return nil
+}
+
+func (x *BatchSendMsg) GetMsgBodyInSession() [][]byte {
+	if x != nil {
+		return x.MsgBodyInSession
 	}
 	return nil
 }
@@ -1337,6 +1353,7 @@ type PublishMsg struct {
 	MsgBody               []byte                 `protobuf:"bytes,2,req,name=msgBody" json:"msgBody,omitempty"`
 	MsgTags               []string               `protobuf:"bytes,3,rep,name=msgTags" json:"msgTags,omitempty"`
 	RoutingKey            *string                `protobuf:"bytes,4,opt,name=routing_key,json=routingKey" json:"routing_key,omitempty"`
+	Session               *Session               `protobuf:"bytes,10000,opt,name=session" json:"session,omitempty"`
 	MsgHeaders            []string               `protobuf:"bytes,10001,rep,name=msg_headers,json=msgHeaders" json:"msg_headers,omitempty"`
 	GroupId               []string               `protobuf:"bytes,10002,rep,name=group_id,json=groupId" json:"group_id,omitempty"`
 	DedupId               []string               `protobuf:"bytes,10003,rep,name=dedup_id,json=dedupId" json:"dedup_id,omitempty"`
@@ -1345,6 +1362,7 @@ type PublishMsg struct {
 	MsgSystemAttributes   []string               `protobuf:"bytes,10006,rep,name=msg_system_attributes,json=msgSystemAttributes" json:"msg_system_attributes,omitempty"`
 	MsgBodyWithAttributes []byte                 `protobuf:"bytes,10100,opt,name=msg_body_with_attributes,json=msgBodyWithAttributes" json:"msg_body_with_attributes,omitempty"`
 	AllowUnmatched        *bool                  `protobuf:"varint,10110,opt,name=allow_unmatched,json=allowUnmatched" json:"allow_unmatched,omitempty"`
+	MsgBodyInSession      []byte                 `protobuf:"bytes,10120,opt,name=msg_body_in_session,json=msgBodyInSession" json:"msg_body_in_session,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1407,6 +1425,13 @@ func (x *PublishMsg) GetRoutingKey() string {
 	return ""
 }
 
+func (x *PublishMsg) GetSession() *Session {
+	if x != nil {
+		return x.Session
+	}
+	return nil
+}
+
 func (x *PublishMsg) GetMsgHeaders() []string {
 	if x != nil {
 		return x.MsgHeaders
@@ -1463,12 +1488,20 @@ func (x *PublishMsg) GetAllowUnmatched() bool {
 	return false
 }
 
+func (x *PublishMsg) GetMsgBodyInSession() []byte {
+	if x != nil {
+		return x.MsgBodyInSession
+	}
+	return nil
+}
+
 type BatchPublishMsg struct {
 	state                 protoimpl.MessageState `protogen:"open.v1"`
 	TopicName             *string                `protobuf:"bytes,1,req,name=topic_name,json=topicName" json:"topic_name,omitempty"`
 	MsgBody               [][]byte               `protobuf:"bytes,2,rep,name=msgBody" json:"msgBody,omitempty"`
 	MsgTags               []string               `protobuf:"bytes,3,rep,name=msgTags" json:"msgTags,omitempty"`
 	RoutingKey            *string                `protobuf:"bytes,4,opt,name=routing_key,json=routingKey" json:"routing_key,omitempty"`
+	Session               *Session               `protobuf:"bytes,10000,opt,name=session" json:"session,omitempty"`
 	MsgHeaders            []string               `protobuf:"bytes,10001,rep,name=msg_headers,json=msgHeaders" json:"msg_headers,omitempty"`
 	GroupId               []string               `protobuf:"bytes,10002,rep,name=group_id,json=groupId" json:"group_id,omitempty"`
 	DedupId               []string               `protobuf:"bytes,10003,rep,name=dedup_id,json=dedupId" json:"dedup_id,omitempty"`
@@ -1477,6 +1510,7 @@ type BatchPublishMsg struct {
 	MsgSystemAttributes   []string               `protobuf:"bytes,10006,rep,name=msg_system_attributes,json=msgSystemAttributes" json:"msg_system_attributes,omitempty"`
 	MsgBodyWithAttributes [][]byte               `protobuf:"bytes,10100,rep,name=msg_body_with_attributes,json=msgBodyWithAttributes" json:"msg_body_with_attributes,omitempty"`
 	AllowUnmatched        *bool                  `protobuf:"varint,10110,opt,name=allow_unmatched,json=allowUnmatched" json:"allow_unmatched,omitempty"`
+	MsgBodyInSession      [][]byte               `protobuf:"bytes,10120,rep,name=msg_body_in_session,json=msgBodyInSession" json:"msg_body_in_session,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1539,6 +1573,13 @@ func (x *BatchPublishMsg) GetRoutingKey() string {
 	return ""
 }
 
+func (x *BatchPublishMsg) GetSession() *Session {
+	if x != nil {
+		return x.Session
+	}
+	return nil
+}
+
 func (x *BatchPublishMsg) GetMsgHeaders() []string {
 	if x != nil {
 		return x.MsgHeaders
@@ -1593,6 +1634,13 @@ func (x *BatchPublishMsg) GetAllowUnmatched() bool {
 		return *x.AllowUnmatched
 	}
 	return false
+}
+
+func (x *BatchPublishMsg) GetMsgBodyInSession() [][]byte {
+	if x != nil {
+		return x.MsgBodyInSession
+	}
+	return nil
 }
 
 type TransactionConfirm struct {
@@ -2149,6 +2197,7 @@ type Session struct {
 	Epoch         *uint64                `protobuf:"varint,2,req,name=epoch" json:"epoch,omitempty"`
 	Number        *uint64                `protobuf:"varint,3,req,name=number" json:"number,omitempty"`
 	Acked         *uint64                `protobuf:"varint,4,opt,name=acked" json:"acked,omitempty"`
+	Time          *uint64                `protobuf:"varint,5,opt,name=time" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2211,6 +2260,13 @@ func (x *Session) GetAcked() uint64 {
 	return 0
 }
 
+func (x *Session) GetTime() uint64 {
+	if x != nil && x.Time != nil {
+		return *x.Time
+	}
+	return 0
+}
+
 var File_cmq_proto protoreflect.FileDescriptor
 
 const file_cmq_proto_rawDesc = "" +
@@ -2267,7 +2323,7 @@ const file_cmq_proto_rawDesc = "" +
 	"\tsecret_id\x18\x01 \x02(\tR\bsecretId\x12\x1c\n" +
 	"\tsignature\x18\x02 \x02(\tR\tsignature\x12\x1b\n" +
 	"\tclient_id\x18\x03 \x02(\tR\bclientId\x12)\n" +
-	"\x10signature_method\x18\x04 \x02(\tR\x0fsignatureMethod\"\xfb\x03\n" +
+	"\x10signature_method\x18\x04 \x02(\tR\x0fsignatureMethod\"\xab\x04\n" +
 	"\aSendMsg\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12\x18\n" +
@@ -2283,7 +2339,8 @@ const file_cmq_proto_rawDesc = "" +
 	"\bpriority\x18\x94N \x03(\tR\bpriority\x12&\n" +
 	"\x0emsg_attributes\x18\x95N \x03(\tR\rmsgAttributes\x123\n" +
 	"\x15msg_system_attributes\x18\x96N \x03(\tR\x13msgSystemAttributes\x128\n" +
-	"\x18msg_body_with_attributes\x18\xf4N \x01(\fR\x15msgBodyWithAttributes\"\xdf\x04\n" +
+	"\x18msg_body_with_attributes\x18\xf4N \x01(\fR\x15msgBodyWithAttributes\x12.\n" +
+	"\x13msg_body_in_session\x18\x88O \x01(\fR\x10msgBodyInSession\"\x8f\x05\n" +
 	"\fBatchSendMsg\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12\x18\n" +
@@ -2301,7 +2358,8 @@ const file_cmq_proto_rawDesc = "" +
 	"\x15msg_system_attributes\x18\x96N \x03(\tR\x13msgSystemAttributes\x128\n" +
 	"\x18msg_body_with_attributes\x18\xf4N \x03(\fR\x15msgBodyWithAttributes\x12.\n" +
 	"\x13msg_body_with_delay\x18\xf5N \x03(\fR\x10msgBodyWithDelay\x12-\n" +
-	"\x12delay_seconds_list\x18\xf6N \x03(\x03R\x10delaySecondsList\"}\n" +
+	"\x12delay_seconds_list\x18\xf6N \x03(\x03R\x10delaySecondsList\x12.\n" +
+	"\x13msg_body_in_session\x18\x88O \x03(\fR\x10msgBodyInSession\"}\n" +
 	"\aPullMsg\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12*\n" +
@@ -2354,7 +2412,7 @@ const file_cmq_proto_rawDesc = "" +
 	"\x06reason\x18\x99N \x01(\tR\x06reason\x12 \n" +
 	"\vreason_args\x18\x9aN \x03(\tR\n" +
 	"reasonArgs\x12%\n" +
-	"\x0eretry_after_ms\x18\x9bN \x01(\rR\fretryAfterMs\"\xb8\x03\n" +
+	"\x0eretry_after_ms\x18\x9bN \x01(\rR\fretryAfterMs\"\x95\x04\n" +
 	"\n" +
 	"PublishMsg\x12\x1d\n" +
 	"\n" +
@@ -2362,7 +2420,8 @@ const file_cmq_proto_rawDesc = "" +
 	"\amsgBody\x18\x02 \x02(\fR\amsgBody\x12\x18\n" +
 	"\amsgTags\x18\x03 \x03(\tR\amsgTags\x12\x1f\n" +
 	"\vrouting_key\x18\x04 \x01(\tR\n" +
-	"routingKey\x12 \n" +
+	"routingKey\x12+\n" +
+	"\asession\x18\x90N \x01(\v2\x10.cmq.tcp.SessionR\asession\x12 \n" +
 	"\vmsg_headers\x18\x91N \x03(\tR\n" +
 	"msgHeaders\x12\x1a\n" +
 	"\bgroup_id\x18\x92N \x03(\tR\agroupId\x12\x1a\n" +
@@ -2371,14 +2430,16 @@ const file_cmq_proto_rawDesc = "" +
 	"\x0emsg_attributes\x18\x95N \x03(\tR\rmsgAttributes\x123\n" +
 	"\x15msg_system_attributes\x18\x96N \x03(\tR\x13msgSystemAttributes\x128\n" +
 	"\x18msg_body_with_attributes\x18\xf4N \x01(\fR\x15msgBodyWithAttributes\x12(\n" +
-	"\x0fallow_unmatched\x18\xfeN \x01(\bR\x0eallowUnmatched\"\xbd\x03\n" +
+	"\x0fallow_unmatched\x18\xfeN \x01(\bR\x0eallowUnmatched\x12.\n" +
+	"\x13msg_body_in_session\x18\x88O \x01(\fR\x10msgBodyInSession\"\x9a\x04\n" +
 	"\x0fBatchPublishMsg\x12\x1d\n" +
 	"\n" +
 	"topic_name\x18\x01 \x02(\tR\ttopicName\x12\x18\n" +
 	"\amsgBody\x18\x02 \x03(\fR\amsgBody\x12\x18\n" +
 	"\amsgTags\x18\x03 \x03(\tR\amsgTags\x12\x1f\n" +
 	"\vrouting_key\x18\x04 \x01(\tR\n" +
-	"routingKey\x12 \n" +
+	"routingKey\x12+\n" +
+	"\asession\x18\x90N \x01(\v2\x10.cmq.tcp.SessionR\asession\x12 \n" +
 	"\vmsg_headers\x18\x91N \x03(\tR\n" +
 	"msgHeaders\x12\x1a\n" +
 	"\bgroup_id\x18\x92N \x03(\tR\agroupId\x12\x1a\n" +
@@ -2387,7 +2448,8 @@ const file_cmq_proto_rawDesc = "" +
 	"\x0emsg_attributes\x18\x95N \x03(\tR\rmsgAttributes\x123\n" +
 	"\x15msg_system_attributes\x18\x96N \x03(\tR\x13msgSystemAttributes\x128\n" +
 	"\x18msg_body_with_attributes\x18\xf4N \x03(\fR\x15msgBodyWithAttributes\x12(\n" +
-	"\x0fallow_unmatched\x18\xfeN \x01(\bR\x0eallowUnmatched\"h\n" +
+	"\x0fallow_unmatched\x18\xfeN \x01(\bR\x0eallowUnmatched\x12.\n" +
+	"\x13msg_body_in_session\x18\x88O \x03(\fR\x10msgBodyInSession\"h\n" +
 	"\x12TransactionConfirm\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x123\n" +
@@ -2433,12 +2495,13 @@ const file_cmq_proto_rawDesc = "" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12\x1d\n" +
 	"\n" +
-	"session_id\x18\x02 \x02(\x04R\tsessionId\"]\n" +
+	"session_id\x18\x02 \x02(\x04R\tsessionId\"q\n" +
 	"\aSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x02(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x02(\x04R\x05epoch\x12\x16\n" +
 	"\x06number\x18\x03 \x02(\x04R\x06number\x12\x14\n" +
-	"\x05acked\x18\x04 \x01(\x04R\x05ackedB7Z5github.com/opencmq/cmq/internal/frontend/cmqtcp/tcppb"
+	"\x05acked\x18\x04 \x01(\x04R\x05acked\x12\x12\n" +
+	"\x04time\x18\x05 \x01(\x04R\x04timeB7Z5github.com/opencmq/cmq/internal/frontend/cmqtcp/tcppb"
 
 var (
 	file_cmq_proto_rawDescOnce sync.Once
@@ -2502,13 +2565,15 @@ var file_cmq_proto_depIdxs = []int32{
 	23, // 19: cmq.tcp.SendMsg.session:type_name -> cmq.tcp.Session
 	23, // 20: cmq.tcp.BatchSendMsg.session:type_name -> cmq.tcp.Session
 	7,  // 21: cmq.tcp.BatchPullRsp.msg_list:type_name -> cmq.tcp.PullRsp
-	15, // 22: cmq.tcp.TransactionConfirm.item:type_name -> cmq.tcp.TransactionConfirmItem
-	17, // 23: cmq.tcp.TransactionConfirmReply.item:type_name -> cmq.tcp.TransactionConfirmReplyItem
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	23, // 22: cmq.tcp.PublishMsg.session:type_name -> cmq.tcp.Session
+	23, // 23: cmq.tcp.BatchPublishMsg.session:type_name -> cmq.tcp.Session
+	15, // 24: cmq.tcp.TransactionConfirm.item:type_name -> cmq.tcp.TransactionConfirmItem
+	17, // 25: cmq.tcp.TransactionConfirmReply.item:type_name -> cmq.tcp.TransactionConfirmReplyItem
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_cmq_proto_init() }
