@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -68,6 +69,8 @@ type Client struct {
 	settingsOnly bool
 
 	repeatUnknown bool
+	sessions      sessionPools
+	hasSent       atomic.Bool // a send or publish has succeeded, so the endpoints are right
 
 	propagation propagation
 }
@@ -162,7 +165,8 @@ func WithTimeout(d time.Duration) Option {
 	return func(c *Client) error { c.timeout = d; return nil }
 }
 
-// WithRetries sets the maximum number of retries of a request that is safe to retry. 0 disables retries.
+// WithRetries sets the maximum number of retries of a request that is safe to retry. 0 disables retries, and
+// with them the repeats and the sessions of Send and Publish.
 func WithRetries(n int) Option {
 	return func(c *Client) error { c.retries = n; return nil }
 }
@@ -182,7 +186,7 @@ func WithSettingsOnly() Option {
 	return func(c *Client) error { c.settingsOnly = true; return nil }
 }
 
-// WithClock replaces the clock that provides the timestamps of signed requests.
+// WithClock replaces the clock that provides the timestamps of signed requests and of sessions.
 func WithClock(now func() time.Time) Option {
 	return func(c *Client) error { c.clock = now; return nil }
 }

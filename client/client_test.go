@@ -71,10 +71,29 @@ func service(t testing.TB, answer func(form url.Values) string) *httptest.Server
 			fmt.Fprintf(w, `{"code":4100,"message":"(10030)authentication failed","requestId":"%s"}`, url.QueryEscape(err.Error()))
 			return
 		}
-		io.WriteString(w, answer(form))
+		io.WriteString(w, answer(withoutTimedSession(form)))
 	}))
 	t.Cleanup(srv.Close)
 	return srv
+}
+
+// withoutTimedSession returns the form that a request would have without its timed session.
+func withoutTimedSession(form url.Values) url.Values {
+	if !form.Has("sessionTime") {
+		return form
+	}
+	plain, body := url.Values{}, "msgBody"
+	for name := range form {
+		if strings.HasPrefix(name, "msgAttributes") || strings.HasPrefix(name, "msgSystemAttributes") {
+			body = "msgBodyWithAttributes"
+		}
+	}
+	for name, values := range form {
+		if !strings.HasPrefix(name, "session") {
+			plain[strings.Replace(name, "msgBodyInSession", body, 1)] = values
+		}
+	}
+	return plain
 }
 
 func newClient(t testing.TB, endpoint string, opts ...client.Option) *client.Client {
@@ -247,7 +266,7 @@ func TestRetriesOnlyWhereSafe(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	}))
 	defer srv.Close()
-	c := newClient(t, srv.URL, client.WithRetries(2))
+	c := newClient(t, srv.URL, client.WithRetries(2), client.WithoutSessions())
 	_, err = c.Queue("q").Send(t.Context(), "x")
 	var broken *client.TransportError
 	require.ErrorAs(t, err, &broken)
@@ -292,7 +311,8 @@ func TestTimeoutEndsTheWait(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-release }))
 	defer srv.Close()
 	defer close(release)
-	_, err := newClient(t, srv.URL, client.WithTimeout(20*time.Millisecond)).Queue("q").Send(t.Context(), "x")
+	c := newClient(t, srv.URL, client.WithTimeout(20*time.Millisecond), client.WithoutSessions())
+	_, err := c.Queue("q").Send(t.Context(), "x")
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 }
 

@@ -250,6 +250,7 @@ func (o *sendOptions) resultOfOne(id string, err error) (SendResult, error) {
 // conclude records the confirmation of a send or a publish, and returns its error. It detects a server that does not know some fields.
 func (o *sendOptions) conclude(action string, confirmed confirmation, err error, bodies ...string) error {
 	o.confirmed = confirmed
+	o.wasWide = o.isWide(len(bodies))
 	switch {
 	case err == nil && !confirmed.keysAccepted && o.fields.HasKeys():
 		return fmt.Errorf("%s: %w", action, ErrKeysIgnored)
@@ -259,14 +260,16 @@ func (o *sendOptions) conclude(action string, confirmed confirmation, err error,
 	return err
 }
 
+// The module codes with which servers refuse a request that has no body.
+const moduleEmptyBody, moduleBatchSize, moduleMissing = 10120, 10370, 10390
+
 // foundNoBody reports whether the service has refused a request as if it had no body. Other services do not say which
 // parameter is missing or has the wrong size.
 func foundNoBody(err error) bool {
-	const emptyBody, batchSize, missingParameter = 10120, 10370, 10390
 	var refused *Error
 	if !errors.As(err, &refused) {
 		return false
 	}
-	aboutParameter := refused.Module == batchSize || refused.Module == missingParameter
-	return refused.Module == emptyBody || (aboutParameter && refused.Reason == "")
+	aboutParameter := refused.Module == moduleBatchSize || refused.Module == moduleMissing
+	return refused.Module == moduleEmptyBody || (aboutParameter && refused.Reason == "")
 }

@@ -32,7 +32,8 @@ func stored(url.Values) string { return `{"code":0,"message":"","requestId":"1",
 // is not retried.
 func TestHangingEndpointIsLeft(t *testing.T) {
 	t.Parallel()
-	c := newClient(t, hanging(t).URL, client.WithEndpoints(service(t, stored).URL), client.WithTimeout(time.Minute))
+	c := newClient(t, hanging(t).URL, client.WithEndpoints(service(t, stored).URL), client.WithTimeout(time.Minute),
+		client.WithoutSessions())
 	_, err := c.Queue("q").Send(t.Context(), "x")
 	var broken *client.TransportError
 	require.ErrorAs(t, err, &broken)
@@ -107,7 +108,7 @@ func TestMostInformativeFailureIsReturned(t *testing.T) {
 	}))
 	defer away.Close()
 	for _, all := range [][]string{{off, away.URL, off}, {away.URL, off, off}, {off, off, away.URL}} {
-		_, err := newClient(t, all[0], client.WithEndpoints(all[1:]...)).Queue("q").Send(t.Context(), "x")
+		_, err := newClient(t, all[0], client.WithEndpoints(all[1:]...)).Queue("q").Receive(t.Context(), 0)
 		var broken *client.TransportError
 		require.ErrorAs(t, err, &broken)
 		require.False(t, broken.Sent)

@@ -241,7 +241,7 @@ func ExampleProducer() {
 	// <nil>
 }
 
-// No send or publish of this client fails when one node does. A repeated one may be stored twice.
+// This client repeats a publish even if the service cannot recognize the repeat, and may then store it twice.
 func ExampleWithRepeatUnknown() {
 	c, err := client.New("https://10.0.0.1:7670", os.Getenv("CMQ_SECRET_ID"), os.Getenv("CMQ_SECRET_KEY"),
 		client.WithEndpoints("https://10.0.0.2:7670", "https://10.0.0.3:7670"),

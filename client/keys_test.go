@@ -146,7 +146,7 @@ func TestIgnoredKeysAreReported(t *testing.T) {
 
 func TestSendWithDedupIDsIsRetriedAfterABrokenConnection(t *testing.T) {
 	for second, wantAttempts := range map[string]int32{"2": 2, "": 1} {
-		tcpBubble(t, nil, func(t *testing.T, n *tcptest.Network, c *client.Client) {
+		tcpBubble(t, withoutSessions, func(t *testing.T, n *tcptest.Network, c *client.Client) {
 			var attempts atomic.Int32
 			for _, addr := range []string{"a:1", "b:1"} {
 				n.Start(addr, func(s *tcptest.Session, r *tcptest.Request) {
@@ -176,7 +176,7 @@ func groupsStayInOrder(t *testing.T, shards int) {
 	const groups, perGroup = 12, 25
 	overBothProtocolsInVirtualTime(t, func(t *testing.T, c *client.Client) {
 		q := createQueue(t, c, "q", client.Settings{FIFO: new(true), Shards: &shards, VisibilityTimeout: new(2 * time.Second)})
-		p := q.NewProducer(client.ProducerOptions{Once: true})
+		p := q.NewProducer(client.ProducerOptions{})
 		want := make(map[string][]string)
 		for i := range groups * perGroup {
 			group, body := fmt.Sprint("g", i%groups), fmt.Sprint(i)

@@ -9,7 +9,7 @@ import (
 )
 
 // Session identifies a producer session. The caller stores it, for example in a file, so that a program can restart without storing
-// messages twice. A Producer with Once manages its own session, which ends with the Producer.
+// messages twice. Other sends need none: the Client has its own sessions, which end with it.
 type Session struct {
 	ID    uint64 `json:"id"`
 	Epoch uint64 `json:"epoch"`

@@ -107,7 +107,7 @@ func Temporary(err error) bool {
 				return true
 			}
 		}
-		return refused.Code == codeServerFailed && !sessionLost(refused)
+		return refused.Reason == reasonSessionShard || (refused.Code == codeServerFailed && !sessionLost(refused))
 	}
 	return errors.As(err, &broken)
 }
@@ -126,7 +126,7 @@ var ErrClosed = errors.New("closed")
 // cases:
 //
 //   - A Producer has made several attempts, or its caller has stopped waiting.
-//   - A Client with WithRepeatUnknown has given up a send.
+//   - A Client has repeated a send, and given up.
 //   - An idempotent request, such as a send in a session or with a DedupID, was certainly not executed in its last attempt, but the outcome of an
 //     earlier attempt is unknown.
 //   - A call with more handles or decisions than fit in one request failed after some of its requests had succeeded.

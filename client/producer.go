@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -29,15 +30,14 @@ type ProducerOptions struct {
 	MaxBytes    int           // maximum size of those messages' bodies and attributes; default 32 MiB
 	RetryFor    time.Duration // how long a batch is retried; default 30 s, negative: no retries
 
-	// Once makes sends idempotent. The Producer opens a session with the queue, in which a message is stored once however often its
-	// request is repeated, so it also retries a batch whose outcome is unknown. Only cmq has sessions; with other services every
-	// send fails: see Unsupported. Topics have no sessions. Nor has a queue with several Shards: the Producer then sends without a
-	// session, and retries after an unknown outcome only if the messages have a DedupID.
+	// After an unknown outcome, a Producer repeats a batch only if the service can recognize the repeat; see
+	// WithRepeatUnknown. Otherwise the caller gets the error. Once refuses to send where that could happen: the messages
+	// fail with ErrUnsupportedCombination, unless they have a DedupID. With a queue it opens a session first (see
+	// Queue.OpenSession), which older releases of cmq have too. Other services reject that: see Unsupported.
 	Once bool
 
-	// RepeatUnknown also retries a batch whose outcome is unknown. No message is lost then, but some may be stored twice. By default
-	// the caller gets the error and decides, unless the messages have a DedupID, which makes the retry safe. RetryFor should then be
-	// shorter than the queue's DedupWindow. The Client's option WithRepeatUnknown sets it, unless Once is set.
+	// RepeatUnknown repeats such a batch anyway. No message is lost then, but some may be stored twice. The Client's
+	// option WithRepeatUnknown sets it, unless Once is set.
 	RepeatUnknown bool
 }
 
@@ -64,7 +64,7 @@ func setDefault[T int | time.Duration](option *T, def T) {
 // Producer sends messages in batches. It is safe for concurrent use, and runs goroutines only while it has messages to send. When
 // MaxMessages or MaxBytes is reached, callers block until older messages are finished.
 //
-// A batch is retried with backoff for up to RetryFor, as long as it is certainly not stored and the error is temporary. If the
+// A batch is retried with backoff for up to RetryFor, if the error is temporary and a repeat is safe. If the
 // service rejects a batch because of one of its messages, the Producer sends the messages one by one, so that only that message
 // fails.
 //
@@ -78,7 +78,7 @@ type Producer struct {
 	o        ProducerOptions
 	to       sender
 	defaults wire.SentFields // for the fields that a message lacks
-	session  *session        // nil: none
+	session  *session        // nil, unless a queue's Producer has Once
 	ctx      context.Context // cancelled when Close stops waiting
 	cancel   context.CancelFunc
 	widest   requestSize   // the limit for batches that share a request
@@ -187,7 +187,7 @@ func (q *Queue) NewProducer(o ProducerOptions) *Producer {
 }
 
 // NewProducer returns a Producer for the topic. All its messages have the tags or routing key of p, and the attributes, GroupID and
-// Priority of p unless a send specifies others. A send with a Delay is refused, and Once and p.Keys are ignored.
+// Priority of p unless a send specifies others. A send with a Delay is refused, and p.Keys is ignored.
 func (t *Topic) NewProducer(o ProducerOptions, p PublishOptions) *Producer {
 	producer := newProducer(t.c, t.name, o, publisher{t, p})
 	p.DedupID = ""
@@ -474,10 +474,12 @@ func (p *Producer) endRequest(some []*outgoing, o *sendOptions, err error) error
 	for i, m := range some {
 		m.duplicate = slices.Contains(o.confirmed.duplicateIndexes, i)
 	}
+	err = p.c.advise(o, err)
+	o.endSession(false)
 	if o.session != nil {
 		p.session.done(o.session, err)
 	}
-	return withAdvice(err, sendAdvice(err, p.o.Once || p.o.RepeatUnknown))
+	return err
 }
 
 // attempts makes the attempts of one request. earlier is Unknown if a wide request may have stored its messages, and
@@ -493,7 +495,7 @@ func (p *Producer) attempts(bodies []string, o *sendOptions, earlier Outcome) ([
 			p.accepted.Add(1)
 			return ids, nil
 		}
-		renews := outcome == NotStored && o.session != nil && needsOtherShard(o.session, err)
+		renews := outcome == NotStored && p.session != nil && o.session != nil && needsOtherShard(o.session, err)
 		if renews {
 			p.session.done(o.session, ErrSession)
 			o.session = nil
@@ -528,9 +530,10 @@ func (p *Producer) send(bodies []string, o *sendOptions) (ids []string, err erro
 	if p.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
+	o.once, o.repeatUnknown = p.o.Once, p.o.RepeatUnknown
 	if p.session != nil && o.session == nil {
 		o.session, err = p.session.next(p.ctx)
-		if err != nil {
+		if err != nil && !(errors.Is(err, ErrUnsupportedCombination) && o.deduplicated()) {
 			return nil, err
 		}
 	}

@@ -177,29 +177,26 @@ func TestOnlyMessagesWithADedupIDAreRetriedAfterAnUnknownOutcome(t *testing.T) {
 	})
 }
 
-func TestProducerSendsWithoutASessionIfTheQueueHasNone(t *testing.T) {
+func TestOnceRefusesAQueueWithoutSessionsUnlessMessagesHaveDedupIDs(t *testing.T) {
 	tcpBubble(t, nil, func(t *testing.T, n *tcptest.Network, c *client.Client) {
 		var commands []string
 		n.Start("a:1", func(s *tcptest.Session, r *tcptest.Request) {
 			require.Empty(t, r.Texts(10000), "no request names a session")
-			switch body := r.Text(2); {
-			case r.Cmd == int32(wire.OpenSession):
+			if r.Cmd == int32(wire.OpenSession) {
 				commands = append(commands, "open")
 				s.Answer(r, tcptest.Answer{Result: 11480, Error: "the queue has several shards"})
-			case body == "unknown":
-				commands = append(commands, body)
-				s.Answer(r, tcptest.Answer{Result: 10090, Error: "send message failed"})
-			default:
-				commands = append(commands, body)
-				s.Answer(r, tcptest.Answer{IDs: []uint64{1}})
+				return
 			}
+			commands = append(commands, r.Text(2))
+			s.Answer(r, *storedWithKeys(1))
 		})
 		p := c.Queue("q").NewProducer(client.ProducerOptions{Once: true})
-		_, err := p.Send(t.Context(), "stored")
+		_, err := p.Send(t.Context(), "refused")
+		require.ErrorIs(t, err, client.ErrUnsupportedCombination)
+		require.Equal(t, client.NotStored, client.OutcomeOf(err))
+		_, err = p.SendWith(t.Context(), "stored", client.SendOptions{DedupID: "1"})
 		require.NoError(t, err)
-		_, err = p.Send(t.Context(), "unknown")
-		require.Equal(t, client.Unknown, client.OutcomeOf(err))
 		require.NoError(t, p.Close(t.Context()))
-		require.Equal(t, "open stored unknown", strings.Join(commands, " "))
+		require.Equal(t, "open stored", strings.Join(commands, " "))
 	})
 }

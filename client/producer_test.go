@@ -81,9 +81,10 @@ func (b *sends) sizes() (sizes []int) {
 	return sizes
 }
 
-// producing runs f in a synctest bubble, with a Producer and a server that records batches.
+// producing runs f in a synctest bubble, with a Producer and a server that records batches and has no sessions.
 func producing(t *testing.T, o client.ProducerOptions, server *sends, f func(t *testing.T, p *client.Producer)) {
-	tcpBubble(t, []client.Option{client.WithRetries(0)}, func(t *testing.T, n *tcptest.Network, c *client.Client) {
+	options := []client.Option{client.WithRetries(0), client.WithoutSessions()}
+	tcpBubble(t, options, func(t *testing.T, n *tcptest.Network, c *client.Client) {
 		n.Start("a:1", server.start())
 		p := c.Queue("q").NewProducer(o)
 		f(t, p)

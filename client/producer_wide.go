@@ -128,7 +128,7 @@ func lacksRoom(err error) bool { return errors.Is(err, ErrHeapFull) || errors.Is
 // It returns the messages that are certainly not stored. All others have their results.
 func (p *Producer) repeatAsFirstPart(some []*outgoing, wide *sendOptions) (rest []*outgoing) {
 	bodies, o := requestFor(some[:p.partLength(some)])
-	o.session = wide.session
+	o.session, o.ticket, o.uncertain = wide.session, wide.ticket, true
 	o.wideCount = len(some)
 	ids, err := p.attempts(bodies, o, Unknown)
 	decided := len(some)

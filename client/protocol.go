@@ -33,7 +33,7 @@ type carrier interface {
 	address() string    // host:port, for traces
 }
 
-// sendOptions holds the optional parameters of a send. A publish uses only the fields.
+// sendOptions holds the optional parameters of a send. A publish uses only the fields and the session.
 type sendOptions struct {
 	delay      time.Duration
 	delays     []time.Duration // in place of delay, one for each message; nil unless they differ
@@ -45,12 +45,18 @@ type sendOptions struct {
 	ofProducer bool          // a Producer repeats the send and explains its failure
 	wideCount  int           // messages of the wide request that had the same number in the session; 0: there was none
 
+	once          bool // the request must not be sent unless the service can recognize a repeat
+	repeatUnknown bool // a repeat may store it twice
+
+	ticket    ticket       // unless it is zero, session points to its values
+	wasWide   bool         // isWide for the last attempt
+	uncertain bool         // an attempt may have stored the messages
 	confirmed confirmation // the carrier sets it from the response
 }
 
 // idempotent reports whether the service stores the messages only once, however often the request is repeated.
 func (o *sendOptions) idempotent() bool {
-	return o.session != nil || len(o.fields[wire.DedupID]) > 0 && !slices.Contains(o.fields[wire.DedupID], "")
+	return o.session != nil || o.deduplicated()
 }
 
 // setDelays gives each message its delay.
@@ -71,9 +77,14 @@ func (o *sendOptions) isWide(n int) bool { return n > MaxBatch || o.wide || o.de
 // answers reports whether a response with this many ids fits a request with n messages.
 func (o *sendOptions) answers(n, ids int) bool { return ids == n || (ids > 0 && ids == o.wideCount) }
 
-// safety returns the retry rule for the send.
+// deduplicated reports whether every message has a deduplication id.
+func (o *sendOptions) deduplicated() bool {
+	return len(o.fields[wire.DedupID]) > 0 && !slices.Contains(o.fields[wire.DedupID], "")
+}
+
+// safety returns the retry rule for the send. In a timed session, the caller of attemptSend makes the repeats.
 func (o *sendOptions) safety() retrySafety {
-	if o.idempotent() {
+	if o.idempotent() && !o.timed() {
 		return idempotent
 	}
 	return onlyUnsent
@@ -81,6 +92,9 @@ func (o *sendOptions) safety() retrySafety {
 
 // bodyParameter returns the name of the HTTP parameter with the bodies; see wire.FieldLists.HasAttributes.
 func (o *sendOptions) bodyParameter() string {
+	if o.timed() {
+		return "msgBodyInSession"
+	}
 	if o.fields.HasAttributes() {
 		return "msgBodyWithAttributes"
 	}
@@ -129,6 +143,9 @@ func (h httpCarrier) store(ctx context.Context, action string, params []Param, o
 		number := func(n uint64) string { return strconv.FormatUint(n, 10) }
 		params = append(params, Param{"sessionId", number(s.ID)}, Param{"sessionEpoch", number(s.Epoch)},
 			Param{"sessionNumber", number(s.Number)}, Param{"sessionAcked", number(s.Acked)})
+		if s.Time != 0 {
+			params = append(params, Param{"sessionTime", number(s.Time)})
+		}
 	}
 	r, err := h.c.messageIf(ctx, action, params, 0, o.safety())
 	return r, o.conclude(action, r.confirmation, err, bodies...)

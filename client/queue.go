@@ -21,8 +21,10 @@ func (q *Queue) Name() string { return q.name }
 func (q *Queue) Client() *Client { return q.c }
 
 // Send stores one message and returns its id. When it returns without an error, the message is on the disks of a majority of the
-// queue's replicas. After an error, OutcomeOf says whether the message may be stored. The failure of a node fails some sends, unless
-// the Client has WithRepeatUnknown.
+// queue's replicas. After an error, OutcomeOf says whether the message may be stored.
+//
+// If a node fails, Send repeats the request for up to 30 s, or until ctx ends, and the message is stored once. It
+// returns an unknown outcome at once if the service could not recognize the repeat: see WithRepeatUnknown.
 //
 // The service may reject it with ErrQueueNotExist, ErrMsgSize (the limit is the queue's MaxMsgSize, at most 1 MiB), ErrHeapFull,
 // ErrDiskFull or ErrTooMany.
@@ -38,7 +40,9 @@ func (q *Queue) SendDelayed(ctx context.Context, body string, delay time.Duratio
 func (q *Queue) send(ctx context.Context, body string, o *sendOptions) (string, error) {
 	ctx, op := q.begin(ctx, OpSend, 1)
 	q.c.propagation.addToRequest(ctx, o)
-	id, err := sendRepeating(ctx, q.c, o, func() (string, error) { return q.c.carrier.send(ctx, q.name, body, o) })
+	id, err := sendRepeating(ctx, q.c, destination{name: q.name}, o, func() (string, error) {
+		return q.c.carrier.send(ctx, q.name, body, o)
+	})
 	op.endMessage(ctx, id, err)
 	return id, err
 }
@@ -53,7 +57,7 @@ func (q *Queue) BatchSend(ctx context.Context, bodies []string, delay time.Durat
 func (q *Queue) batchSend(ctx context.Context, bodies []string, o *sendOptions) ([]string, error) {
 	ctx, op := q.begin(ctx, OpSend, len(bodies))
 	q.c.propagation.addToRequest(ctx, o)
-	ids, err := sendRepeating(ctx, q.c, o, func() ([]string, error) {
+	ids, err := sendRepeating(ctx, q.c, destination{name: q.name}, o, func() ([]string, error) {
 		return q.c.carrier.batchSend(ctx, q.name, bodies, o)
 	})
 	op.end(ctx, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/opencmq/cmq/client/internal/wire"
 )
@@ -12,8 +13,8 @@ import (
 // difference allows for requests that overtake each other.
 const maxUnanswered = 512
 
-// session is a Producer's session. Its requests have numbers, by which the service recognizes a request that it has already
-// executed.
+// session is the opened session of a Producer with Once. Its requests have numbers, by which the service recognizes a
+// request that it has already executed.
 //
 // A request and all its retries use the same number. If the service has forgotten the session, a new session is opened for later
 // requests, and the outcome of the requests in flight is unknown.
@@ -21,7 +22,8 @@ type session struct {
 	q *Queue
 
 	opening chan struct{} // holds a token while a caller is in next, so that only one opens the session
-	refused bool          // the queue has no sessions; guarded by opening
+	refusal error         // why the queue has no sessions; guarded by opening, like probeAt
+	probeAt time.Time     // until then, refusal is not checked again
 
 	mu      sync.Mutex
 	id      uint64              // random
@@ -34,8 +36,8 @@ func newSession(q *Queue) *session {
 	return &session{q: q, opening: make(chan struct{}, 1), pending: make(map[uint64]struct{})}
 }
 
-// next returns the session id, epoch and number for a new request. It opens the session first if necessary. It returns nil
-// if the queue has no sessions.
+// next returns the session id, epoch and number for a new request. It opens the session first if necessary. It returns
+// ErrUnsupportedCombination if the queue has no sessions.
 func (s *session) next(ctx context.Context) (*wire.Session, error) {
 	select {
 	case s.opening <- struct{}{}:
@@ -43,8 +45,8 @@ func (s *session) next(ctx context.Context) (*wire.Session, error) {
 	case <-ctx.Done():
 		return nil, ErrClosed
 	}
-	if s.refused {
-		return nil, nil
+	if s.refusal != nil && time.Now().Before(s.probeAt) {
+		return nil, s.refusal
 	}
 	s.mu.Lock()
 	open := s.epoch != 0
@@ -52,10 +54,9 @@ func (s *session) next(ctx context.Context) (*wire.Session, error) {
 	if !open {
 		opened, err := s.q.OpenSession(ctx)
 		if errors.Is(err, ErrUnsupportedCombination) {
-			s.refused = true
-			s.q.c.log.Warn("the queue has no producer sessions; after an unknown outcome, only messages with a deduplication id are retried",
-				"queue", s.q.name, "error", err)
-			return nil, nil
+			s.refusal = err
+			s.probeAt = time.Now().Add(probeEvery)
+			return nil, err
 		}
 		if err != nil {
 			return nil, &TransportError{Endpoint: "tcp", Action: "SendMessage", Err: err} // the send itself was not attempted
@@ -109,5 +110,5 @@ func needsOtherShard(of *wire.Session, err error) bool {
 	if !ok || errors.As(err, new(*DeliveryError)) {
 		return false
 	}
-	return refused.Reason == "set_lost" || (refused.Is(ErrSession) && of.Epoch&temporaryEpoch != 0)
+	return refused.Reason == reasonSetLost || (refused.Is(ErrSession) && of.Epoch&temporaryEpoch != 0)
 }

@@ -33,9 +33,10 @@ func (q *Queue) StartSend(ctx context.Context, body string, done func(id string,
 	s := q.start(ctx, OpSend, 1, wire.Send, "SendMessage")
 	s.sent = done
 	s.call.Request.Body = body
-	var o sendOptions
-	q.c.propagation.addToRequest(s.ctx, &o)
-	s.t.sending(&s.call.Request, &o)
+	q.c.propagation.addToRequest(s.ctx, &s.send)
+	s.send.repeatUnknown = q.c.repeatUnknown
+	q.c.enterSession(destination{name: q.name}, &s.send)
+	s.t.sending(&s.call.Request, &s.send)
 	s.run()
 }
 
@@ -92,6 +93,8 @@ type asyncCall struct {
 	action string
 	wait   time.Duration // how much longer than the usual timeout the response may take
 
+	send sendOptions // of a send
+
 	// Exactly one of these callbacks is set.
 	sent     func(id string, err error)
 	received func(messages []Message, err error)
@@ -131,7 +134,10 @@ func (s *asyncCall) run() {
 func (s *asyncCall) answered(_ *link.Call, err error) {
 	t := s.t
 	err = t.outcome(s.action, s.conn, s.call, err)
-	again := t.c.mayRepeat(s.ctx, 0, err, onlyUnsent) || (s.sent != nil && t.c.mayRepeatSend(err))
+	if s.sent != nil && err == nil {
+		t.c.noteOutcome(&s.send, nil)
+	}
+	again := t.c.mayRepeat(s.ctx, 0, err, onlyUnsent) || (s.sent != nil && err != nil && s.ctx.Err() == nil)
 	if again && t.c.background.run(s.ctx, func(ctx context.Context) { s.endBackground(ctx, s.retry(ctx, err)) }) {
 		return
 	}
@@ -151,7 +157,13 @@ func (s *asyncCall) do(ctx context.Context) error {
 // endBackground ends a call whose blocking attempts have returned err. It may first repeat a send.
 func (s *asyncCall) endBackground(ctx context.Context, err error) {
 	if s.sent != nil {
-		err = s.t.c.repeatSend(ctx, err, func() error { return s.do(ctx) })
+		c, to := s.t.c, destination{name: s.call.Request.Name}
+		try := func() error {
+			s.t.sending(&s.call.Request, &s.send)
+			return s.do(ctx)
+		}
+		err = c.concludeAttempt(to, &s.send, err, try)
+		err = c.repeatSend(ctx, &s.send, err, func() error { return c.attemptSend(to, &s.send, try) })
 	}
 	s.end(s.t.c.background.translateClose(s.ctx, err))
 }
@@ -163,7 +175,8 @@ func (s *asyncCall) end(err error) {
 	case s.sent != nil:
 		done := s.sent
 		id, err := onlyID(s.action, s.call, err)
-		err = withAdvice(err, sendAdvice(err, s.t.c.repeatUnknown))
+		err = s.t.c.advise(&s.send, err)
+		s.send.endSession(false)
 		s.put()
 		op.endMessage(ctx, id, err)
 		done(id, err)

@@ -159,8 +159,8 @@ func TestStartedCallsAreRepeated(t *testing.T) {
 		"always throttled":   {refuse(9, answer(10250)), 1 + client.DefaultRetries, client.NotStored, client.ErrThrottled},
 		"not authorized":     {refuse(1, answer(306)), 2, client.Stored, nil},
 		"queue is not there": {refuse(9, answer(10100)), 1, client.NotStored, client.ErrQueueNotExist},
-		"connection lost":    {refuse(1, hangUp), 1, client.Unknown, nil},
-		"no answer":          {refuse(1, silent), 1, client.Unknown, nil},
+		"connection lost":    {refuse(1, hangUp), 2, client.Stored, nil},
+		"no answer":          {refuse(1, silent), 2, client.Stored, nil},
 		"no id":              {refuse(9, answer(0)), 1, client.Unknown, nil},
 	} {
 		t.Run(name, func(t *testing.T) {

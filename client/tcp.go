@@ -354,6 +354,7 @@ func (t *tcpCarrier) sending(r *wire.Request, o *sendOptions) {
 	if r.FirstQuery >= 1000 {
 		r.FirstQuery *= 1000 // servers read larger numbers as milliseconds
 	}
+	r.Session = wire.Session{}
 	if o.session != nil {
 		r.Session = *o.session
 	}
@@ -391,6 +392,9 @@ func (t *tcpCarrier) publishing(r *wire.Request, o *PublishOptions, with *sendOp
 	r.RequestID = t.requests.Add(1)
 	r.Tags, r.RoutingKey, r.Fields = o.Tags, o.RoutingKey, with.fields
 	r.Unmatched = o.AllowUnmatched
+	if with.session != nil {
+		r.Session = *with.session
+	}
 }
 
 // store makes a call that sends or publishes messages.

@@ -241,7 +241,7 @@ func TestRetriesOverTCP(t *testing.T) {
 		})
 	})
 	t.Run("connection lost", func(t *testing.T) {
-		tcpBubble(t, nil, func(t *testing.T, n *tcptest.Network, c *client.Client) {
+		tcpBubble(t, withoutSessions, func(t *testing.T, n *tcptest.Network, c *client.Client) {
 			var calls atomic.Int32
 			n.Start("a:1", func(s *tcptest.Session, r *tcptest.Request) {
 				calls.Add(1)
@@ -254,7 +254,8 @@ func TestRetriesOverTCP(t *testing.T) {
 		})
 	})
 	t.Run("time-out", func(t *testing.T) {
-		tcpBubble(t, []client.Option{client.WithTimeout(2 * time.Second)}, func(t *testing.T, n *tcptest.Network, c *client.Client) {
+		options := []client.Option{client.WithTimeout(2 * time.Second), client.WithoutSessions()}
+		tcpBubble(t, options, func(t *testing.T, n *tcptest.Network, c *client.Client) {
 			n.Start("a:1", func(s *tcptest.Session, r *tcptest.Request) {})
 			begun := time.Now()
 			_, err := c.Queue("q").Send(t.Context(), "x")
@@ -412,7 +413,7 @@ func TestRouteFallsBackToEndpoints(t *testing.T) {
 	c := newClient(t, "tcp://a:1", client.WithEndpoints(srv.URL), client.WithDialer(n.Dial))
 	_, err := c.Queue("orders").Send(t.Context(), "x")
 	require.NoError(t, err)
-	c = newClient(t, srv.URL, client.WithTCP(), client.WithDialer(n.Dial))
+	c = newClient(t, srv.URL, client.WithTCP(), client.WithDialer(n.Dial), client.WithRetries(0))
 	_, err = c.Queue("orders").Send(t.Context(), "x")
 	require.ErrorContains(t, err, "server internal error")
 	require.Equal(t, client.NotStored, client.OutcomeOf(err), "only the question failed")

@@ -241,8 +241,8 @@ const unmatchedID = "0"
 // Publish stores one message for all matching subscriptions and returns its id.
 //
 // The service rejects it with ErrTopicNotExist, with ErrNobody if the topic has no subscription, or with ErrNoMatch if no
-// subscription matches. The message is then not stored. A topic with TopicSettings.Rewind accepts it in both cases. The
-// failure of a node fails some publishes, unless the Client has WithRepeatUnknown.
+// subscription matches. The message is then not stored. A topic with TopicSettings.Rewind accepts it in both cases. A
+// publish survives the failure of a node as Queue.Send does.
 func (t *Topic) Publish(ctx context.Context, body string, o PublishOptions) (string, error) {
 	return t.publish(ctx, body, &o, o.request())
 }
@@ -250,7 +250,7 @@ func (t *Topic) Publish(ctx context.Context, body string, o PublishOptions) (str
 func (t *Topic) publish(ctx context.Context, body string, o *PublishOptions, with *sendOptions) (string, error) {
 	ctx, op := t.c.observe(ctx, OpSend, t.name, 1)
 	t.c.propagation.addToRequest(ctx, with)
-	id, err := sendRepeating(ctx, t.c, with, func() (string, error) {
+	id, err := sendRepeating(ctx, t.c, destination{t.name, true}, with, func() (string, error) {
 		return t.c.carrier.publish(ctx, t.name, body, o, with)
 	})
 	if id == unmatchedID {
@@ -268,7 +268,7 @@ func (t *Topic) BatchPublish(ctx context.Context, bodies []string, o PublishOpti
 func (t *Topic) batchPublish(ctx context.Context, bodies []string, o *PublishOptions, with *sendOptions) ([]string, error) {
 	ctx, op := t.c.observe(ctx, OpSend, t.name, len(bodies))
 	t.c.propagation.addToRequest(ctx, with)
-	ids, err := sendRepeating(ctx, t.c, with, func() ([]string, error) {
+	ids, err := sendRepeating(ctx, t.c, destination{t.name, true}, with, func() ([]string, error) {
 		return t.c.carrier.batchPublish(ctx, t.name, bodies, o, with)
 	})
 	for i := range ids {

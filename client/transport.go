@@ -158,5 +158,17 @@ func statusError(status int, answer []byte) error {
 			return e
 		}
 	}
-	return fmt.Errorf("HTTP status %d; is this a CMQ endpoint?", status)
+	return unexpectedStatus(status)
+}
+
+// unexpectedStatus is an HTTP status that the service does not send.
+type unexpectedStatus int
+
+func (s unexpectedStatus) Error() string {
+	return fmt.Sprintf("HTTP status %d; is this a CMQ endpoint?", int(s))
+}
+
+// isTransient reports whether a proxy sends the status while a node fails or is overloaded.
+func (s unexpectedStatus) isTransient() bool {
+	return s >= http.StatusInternalServerError || s == http.StatusRequestTimeout || s == http.StatusTooManyRequests
 }

@@ -8,18 +8,16 @@ import (
 	"time"
 )
 
-// defaultRetryFor is how long a Producer, or a Client with WithRepeatUnknown, repeats a send.
+// defaultRetryFor is how long a Client or a Producer repeats a send.
 const defaultRetryFor = 30 * time.Second
 
-// WithRepeatUnknown lets sends and publishes survive the failure of a node, but may store duplicates. The Client repeats
-// a send or publish that got no response, reached no server, or failed with code 6000. It gives up after 30 s, or when the
-// call's context ends. It returns a rejection, such as ErrHeapFull, at once. WithRetries(0) disables these repeats.
+// WithRepeatUnknown repeats a send or publish after an unknown outcome even if the service cannot recognize the repeat.
+// The message may then be stored twice, under different ids, and a copy may be stored after later messages.
 //
-// A repeated message may be stored twice, under different ids, and a copy may be stored after later messages. A DedupID
-// prevents both, and so does a Producer with Once.
-//
-// The option applies to all methods of Queue and Topic that send. Only prepared messages are not repeated, because a
-// copy would be a second transaction. The option also sets RepeatUnknown for the Client's Producers, unless they have Once.
+// The option matters only for messages without a DedupID, and only where there are no producer sessions: in a keyed
+// queue with several Shards, before the upgrade to cmq 0.10 is finalized, and with other services. It does not apply
+// to prepared messages, because a copy would be a second transaction. It also sets RepeatUnknown for the Client's
+// Producers, unless they have Once.
 func WithRepeatUnknown() Option {
 	return func(c *Client) error { c.repeatUnknown = true; return nil }
 }
@@ -31,18 +29,23 @@ func WithoutAdvice(text string) string {
 }
 
 // unknownSendAdvice ends the text of the error of a send or publish whose outcome is unknown.
-const unknownSendAdvice = "; the message may be stored. To have such sends repeated, use a Producer with Once (queues " +
-	"only; no duplicates) or the client option WithRepeatUnknown (may store duplicates)"
+const unknownSendAdvice = "; the message may be stored, and the service could not recognize a repeat. To have such " +
+	"sends repeated, use a DedupID (no duplicates) or the client option WithRepeatUnknown (may store duplicates)"
 
-// noRemedyAdvice replaces unknownSendAdvice if the program already uses a remedy, or has ended the send itself.
+// noRemedyAdvice replaces unknownSendAdvice if the send could be repeated, or the program has ended it itself.
 const noRemedyAdvice = "; the message may be stored despite this error"
 
-// sendAdvice returns the advice for the error of a send. hasRemedy is set if the program has asked for repeats.
-func sendAdvice(err error, hasRemedy bool) string {
-	if hasRemedy || errors.Is(err, context.Canceled) || errors.Is(err, ErrClosed) {
-		return noRemedyAdvice
+// advise adds the advice to the error of a send. It must precede endSession.
+func (c *Client) advise(o *sendOptions, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case o.prepared:
+		return withAdvice(err, unknownPreparedAdvice)
+	case o.repeatUnknown, o.idempotent(), c.retries <= 0, errors.Is(err, context.Canceled), errors.Is(err, ErrClosed):
+		return withAdvice(err, noRemedyAdvice)
 	}
-	return unknownSendAdvice
+	return withAdvice(err, unknownSendAdvice)
 }
 
 // unknownPreparedAdvice replaces unknownSendAdvice for a prepared message, to which neither remedy applies.
@@ -51,33 +54,38 @@ const unknownPreparedAdvice = "; the message may be stored as prepared, and the 
 // abandonedAdvice replaces unknownSendAdvice if the caller has stopped waiting, which needs no repeat.
 const abandonedAdvice = "; the message may be stored, because the Producer still sends it"
 
-// sendRepeating calls try, which sends messages with the options o, and passes a failure to repeatSend.
-func sendRepeating[T any](ctx context.Context, c *Client, o *sendOptions, try func() (T, error)) (T, error) {
-	result, err := try()
-	if err == nil || o.ofProducer {
-		return result, err
-	}
-	if o.prepared {
-		return result, withAdvice(err, unknownPreparedAdvice)
-	}
-	err = c.repeatSend(ctx, err, func() (err error) {
+// sendRepeating calls try, which sends messages with the options o, until the outcome is final. For a Producer, which
+// has its own loop, it makes one attempt.
+func sendRepeating[T any](
+	ctx context.Context, c *Client, to destination, o *sendOptions, try func() (T, error),
+) (result T, err error) {
+	attempt := func() (err error) {
 		result, err = try()
 		return err
-	})
-	return result, withAdvice(err, sendAdvice(err, c.repeatUnknown))
+	}
+	if o.ofProducer {
+		err = c.attemptSend(to, o, attempt)
+		return result, err
+	}
+	o.repeatUnknown = c.repeatUnknown
+	err = c.attemptSend(to, o, attempt)
+	err = c.repeatSend(ctx, o, err, func() error { return c.attemptSend(to, o, attempt) })
+	err = c.advise(o, err)
+	o.endSession(false)
+	return result, err
 }
 
-// repeatSend repeats a send that has returned err, as far as WithRepeatUnknown allows. Each call of try includes the
+// repeatSend repeats a send that has returned err, as far as mayRepeatSend allows. Each call of try includes the
 // ordinary retries.
-func (c *Client) repeatSend(ctx context.Context, err error, try func() error) error {
-	if !c.mayRepeatSend(err) {
+func (c *Client) repeatSend(ctx context.Context, o *sendOptions, err error, try func() error) error {
+	if !c.mayRepeatSend(o, err) {
 		return err
 	}
 	waiting, cancel := context.WithTimeout(ctx, defaultRetryFor)
 	defer cancel()
 	defer context.AfterFunc(c.background.ctx, cancel)() // Close ends the repeats
 	attempts, outcome := 1, OutcomeOf(err)
-	for c.mayRepeatSend(err) && pause(waiting, attempts-1, err) {
+	for c.mayRepeatSend(o, err) && pause(waiting, attempts-1, err) {
 		attempts++
 		c.log.Info("repeating a send", "attempt", attempts, "error", err)
 		err = try()
@@ -100,16 +108,34 @@ func (c *Client) repeatSend(ctx context.Context, err error, try func() error) er
 	return &DeliveryError{Attempts: attempts, Outcome: outcome, Err: err}
 }
 
-// mayRepeatSend reports whether the Client has WithRepeatUnknown, and the failure of a node can explain err.
-func (c *Client) mayRepeatSend(err error) bool {
-	if err == nil || !c.repeatUnknown || c.retries <= 0 || !Temporary(err) {
+// mayRepeatSend reports whether the failure of a node can explain err, and a repeat is safe or the program allows it.
+func (c *Client) mayRepeatSend(o *sendOptions, err error) bool {
+	if err == nil || o.prepared || c.retries <= 0 || !Temporary(err) || isWrongEndpoint(err) {
 		return false
 	}
-	if errors.As(err, new(*TransportError)) {
-		return !errors.As(err, new(*HandshakeError))
+	refused, answered := errors.AsType[*Error](err)
+	// Only a repeat can tell the outcome of an earlier attempt, so it is worth waiting for.
+	isDelayed := o.uncertain && answered && (refused.Is(ErrThrottled) || refused.Reason == reasonSessionShard)
+	if !errors.As(err, new(*TransportError)) && !(answered && refused.Code == codeServerFailed) && !isDelayed {
+		return false
 	}
-	refused, ok := errors.AsType[*Error](err)
-	return ok && refused.Code == codeServerFailed
+	switch {
+	case o.repeatUnknown:
+		return true
+	case o.session != nil && !o.timed(): // the caller of SendNumbered makes the repeats
+		return false
+	case o.uncertain:
+		return o.idempotent()
+	case answered:
+		return refused.Reason != reasonSetLost
+	}
+	return c.hasSent.Load() // otherwise the addresses may be wrong, which the caller should learn at once
+}
+
+// isWrongEndpoint reports whether the server is not the service, or does not accept this client.
+func isWrongEndpoint(err error) bool {
+	status, ok := errors.AsType[unexpectedStatus](err)
+	return (ok && !status.isTransient()) || errors.As(err, new(*HandshakeError))
 }
 
 // withAdvice appends advice to the text of an error with an unknown outcome. It keeps the error's type, which programs

@@ -44,6 +44,8 @@ func startedSend(ctx context.Context, c *client.Client) error {
 	return <-done
 }
 
+var withoutSessions = []client.Option{client.WithoutSessions()}
+
 // sendTo sends once to a server, in virtual time.
 func sendTo(t *testing.T, server *sends, send sendForm, options ...client.Option) (err error) {
 	tcpBubble(t, options, func(t *testing.T, n *tcptest.Network, c *client.Client) {
@@ -53,7 +55,7 @@ func sendTo(t *testing.T, server *sends, send sendForm, options ...client.Option
 	return err
 }
 
-func TestEveryFormOfSendRepeatsOnlyWithTheOption(t *testing.T) {
+func TestEveryFormOfSendRepeatsOnlyInASessionOrWithTheOption(t *testing.T) {
 	two := []string{"x", "y"}
 	for name, send := range map[string]sendForm{
 		"Send": plainSend, "StartSend": startedSend,
@@ -74,13 +76,15 @@ func TestEveryFormOfSendRepeatsOnlyWithTheOption(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := sendTo(t, failingFirst(sendFailed), send)
+			require.NoError(t, sendTo(t, failingFirst(sendFailed, sendFailed), send))
+
+			err := sendTo(t, failingFirst(sendFailed), send, client.WithoutSessions())
 			require.IsType(t, new(client.Error), err)
 			require.Equal(t, "send message failed", err.(*client.Error).Message)
-			require.Regexp(t, `code 6000.*may be stored.*Once.*WithRepeatUnknown`, err.Error())
+			require.Regexp(t, `code 6000.*may be stored.*DedupID.*WithRepeatUnknown`, err.Error())
 
 			server := failingFirst(sendFailed, sendFailed)
-			require.NoError(t, sendTo(t, server, send, client.WithRepeatUnknown()))
+			require.NoError(t, sendTo(t, server, send, client.WithRepeatUnknown(), client.WithoutSessions()))
 			require.Len(t, server.sizes(), 3)
 
 			err = sendTo(t, alwaysFailing(), send, client.WithRepeatUnknown())
@@ -105,7 +109,7 @@ func TestErrorNamesNoRemedyThatWouldNotHelp(t *testing.T) {
 	})
 	for _, err := range []error{cancelled, withOnce} {
 		require.ErrorContains(t, err, "may be stored")
-		require.NotContains(t, err.Error(), "Once")
+		require.NotContains(t, err.Error(), "WithRepeatUnknown")
 	}
 }
 
@@ -123,9 +127,9 @@ func TestSendWithoutAResponseNamesTheRemedies(t *testing.T) {
 	err := sendTo(t, server, func(ctx context.Context, c *client.Client) error {
 		defer server.release()
 		return plainSend(ctx, c)
-	})
+	}, client.WithoutSessions())
 	require.IsType(t, new(client.TransportError), err)
-	require.Regexp(t, `no answer.*may be stored.*Once.*WithRepeatUnknown`, err.Error())
+	require.Regexp(t, `no answer.*may be stored.*DedupID.*WithRepeatUnknown`, err.Error())
 }
 
 func TestRepeatUnknownLeavesSomeFailuresToTheCaller(t *testing.T) {
@@ -137,6 +141,7 @@ func TestRepeatUnknownLeavesSomeFailuresToTheCaller(t *testing.T) {
 			return errorOf(c.Topic("t").NewProducer(o, client.PublishOptions{}).Send(ctx, "x"))
 		}
 	}
+	withOnce := producer(client.ProducerOptions{Once: true})
 	sessionLost := &tcptest.Answer{Result: 10840, Error: "the producer session does not exist any more"}
 	for name, c := range map[string]struct {
 		server   *sends
@@ -148,11 +153,11 @@ func TestRepeatUnknownLeavesSomeFailuresToTheCaller(t *testing.T) {
 		"unknown, then a full queue": {failingFirst(sendFailed, queueFull), plainSend, client.Unknown, 2},
 		"a lost session":             {failingFirst(sessionLost), plainSend, client.Unknown, 1},
 		"a prepared message":         {alwaysFailing(), prepared, client.Unknown, 1},
-		"Once without a session":     {alwaysFailing(), producer(client.ProducerOptions{Once: true}), client.Unknown, 1},
+		"Once without a session":     {alwaysFailing(), withOnce, client.NotStored, 0},
 		"a negative RetryFor":        {alwaysFailing(), producer(client.ProducerOptions{RetryFor: -1}), client.Unknown, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := sendTo(t, c.server, c.send, client.WithRepeatUnknown())
+			err := sendTo(t, c.server, c.send, client.WithRepeatUnknown(), client.WithoutSessions())
 			require.Equal(t, c.outcome, client.OutcomeOf(err), err)
 			require.Equal(t, c.outcome == client.Unknown, strings.Contains(err.Error(), "may be stored"), err)
 			require.Len(t, c.server.sizes(), c.requests)

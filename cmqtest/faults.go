@@ -17,7 +17,8 @@ func (s *Server) DeliverTwice(queue string, count int) {
 }
 
 // DropAck makes the server store the next count sends or publishes to the queue or topic, but answer them with an internal error. A
-// client that repeats such a request without deduplication stores its messages twice. The name "" means all queues and topics.
+// client that repeats such a request without deduplication stores its messages twice. The Go SDK repeats it in a
+// session, and returns the error only with client.WithRetries(0). The name "" means all queues and topics.
 func (s *Server) DropAck(name string, count int) {
 	s.t.Helper()
 	s.injectCounted(adminapi.FaultDropAck, name, count)

@@ -144,7 +144,7 @@ func scenario(ctx context.Context, d *demo.Demo) error {
 
 // call sends all calls.
 func (c *caller) call(ctx context.Context, requests *client.Queue) error {
-	p := requests.NewProducer(client.ProducerOptions{Once: true})
+	p := requests.NewProducer(client.ProducerOptions{})
 	for n := range calls {
 		body, err := json.Marshal(call{Caller: c.name, Number: n, Input: n})
 		if err != nil {

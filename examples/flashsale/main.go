@@ -105,7 +105,7 @@ func scenario(ctx context.Context, d *demo.Demo, buyers int) error {
 // reserveAll lets the buyers reserve as fast as they get their answers. The producer combines their messages into
 // batches.
 func reserveAll(ctx context.Context, queue *client.Queue, buyers int) error {
-	producer := queue.NewProducer(client.ProducerOptions{Once: true, InFlight: 32})
+	producer := queue.NewProducer(client.ProducerOptions{InFlight: 32})
 	answered := demo.NewProgress(buyers, "buyers have their answer")
 	err := demo.Each(buyers, maxSenders, func(buyer int) error {
 		if _, err := producer.Send(ctx, fmt.Sprint("buyer-", buyer)); err != nil {

@@ -109,7 +109,7 @@ type workshop struct {
 // submitJobs puts the pictures into the storage and the requests into the queue.
 func (w *workshop) submitJobs(ctx context.Context) ([]job, error) {
 	var jobs []job
-	p := w.requests.NewProducer(client.ProducerOptions{Once: true})
+	p := w.requests.NewProducer(client.ProducerOptions{})
 	for i := range pictures {
 		j := job{Picture: fmt.Sprintf("in/%d", i), Operation: []string{"mirror", "invert"}[i%2], Result: fmt.Sprintf("out/%d", i), Long: i%10 == 0}
 		jobs = append(jobs, j)

@@ -123,7 +123,7 @@ func scenario(ctx context.Context, d *demo.Demo) error {
 
 // give debits every packet and tries once to credit it. It sends the packets whose credit fails to the queue.
 func give(ctx context.Context, queue *client.Queue, service *credits, wallets *[people]int64) (waiting int, err error) {
-	sender := queue.NewProducer(client.ProducerOptions{Once: true})
+	sender := queue.NewProducer(client.ProducerOptions{})
 	defer func() { err = errors.Join(err, sender.Close(ctx)) }()
 	for id := range packets {
 		from := rand.IntN(people)

@@ -59,6 +59,10 @@ func (f *fakeService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return
 	}
+	if form.Has("sessionTime") { // the fake has no timed sessions
+		io.WriteString(w, `{"code":4000,"message":"(10390)lacked of required parameter msgBody","requestId":"1"}`)
+		return
+	}
 	f.mu.Lock()
 	answer := object(nil)
 	f.last = form

@@ -19,6 +19,7 @@ type Request struct {
 	Cmd       int32
 	RequestID uint64
 	Fields    []Field // of the body
+	Timed     bool    // the bodies came as those of a timed session; Fields has them under their usual number
 	Frame     []byte  // the whole frame, including its header
 }
 
@@ -170,6 +171,10 @@ func Decode(body []byte) (*Request, error) {
 			r.RequestID = f.Value
 		default:
 			return fields([]byte(f.Data), func(f Field) error {
+				if f.Number == 10120 {
+					f.Number = 2
+					r.Timed = true
+				}
 				r.Fields = append(r.Fields, f)
 				return nil
 			})

@@ -33,17 +33,18 @@ type Request struct {
 	Uncounted   bool       // ChangeVisibility with Lock 0: the receives are undone
 	Retry       bool       // ChangeVisibility: the locks only postpone retries
 	Waiting     int64      // StopWaiting: seqno of the receive
-	Session     Session    // Send, BatchSend: zero: none. OpenSession: its ID
+	Session     Session    // sends and publishes: zero: none. OpenSession: its ID
 	Decisions   []Decision
 	Credentials Credentials // Auth
 }
 
-// Session makes a send idempotent. It is field 10000 of the send's body.
+// Session makes a send or a publish idempotent. It is field 10000 of its body.
 type Session struct {
 	ID     uint64 // 1
 	Epoch  uint64 // 2: from the response to OpenSession
 	Number uint64 // 3: of the request in the session, from 1
 	Acked  uint64 // 4: the client has the responses to all requests with lower numbers
+	Time   uint64 // 5: of the first attempt, in Unix milliseconds; 0: the session was opened with OpenSession
 }
 
 // Credentials is the body of Auth.
@@ -200,12 +201,24 @@ func (e *encoder) sending(r *Request) {
 			e.number(5, uint64(r.FirstQuery))
 		}
 	}
-	if s := r.Session; s.ID != 0 {
-		e.head(10000, 4+varintLen(s.ID)+varintLen(s.Epoch)+varintLen(s.Number)+varintLen(s.Acked))
-		e.number(1, s.ID)
-		e.number(2, s.Epoch)
-		e.number(3, s.Number)
-		e.number(4, s.Acked)
+	e.session(r.Session)
+}
+
+func (e *encoder) session(s Session) {
+	if s.ID == 0 {
+		return
+	}
+	size := 4 + varintLen(s.ID) + varintLen(s.Epoch) + varintLen(s.Number) + varintLen(s.Acked)
+	if s.Time != 0 {
+		size += 1 + varintLen(s.Time)
+	}
+	e.head(10000, size)
+	e.number(1, s.ID)
+	e.number(2, s.Epoch)
+	e.number(3, s.Number)
+	e.number(4, s.Acked)
+	if s.Time != 0 {
+		e.number(5, s.Time)
 	}
 }
 
@@ -231,12 +244,13 @@ func (e *encoder) waiting(wait, lock int, r *Request) {
 	}
 }
 
-// labels writes msgTags (3), routing_key (4) and the Fields.
+// labels writes msgTags (3), routing_key (4), session (10000) and the Fields.
 func (e *encoder) labels(r *Request) {
 	e.texts(3, r.Tags)
 	if r.RoutingKey != "" {
 		e.text(4, r.RoutingKey)
 	}
+	e.session(r.Session)
 	e.fields(r)
 	if r.Unmatched {
 		e.number(10110, 1)
@@ -252,6 +266,9 @@ func (e *encoder) fields(r *Request) {
 // bodiesField returns the number of the field with the message bodies. A server that would ignore the delays or
 // attributes of a request finds no bodies.
 func (r *Request) bodiesField() int {
+	if r.Session.Time != 0 {
+		return 10120
+	}
 	if len(r.Delays) > 0 {
 		return 10101
 	}

@@ -49,9 +49,7 @@ func MainWithin(timeout time.Duration, scenario func(ctx context.Context, d *Dem
 }
 
 func run(ctx context.Context, cleanUpTime time.Duration, scenario func(ctx context.Context, d *Demo) error) error {
-	// With this option, the failure of a node fails no send or publish, but may store one twice. A Producer with Once
-	// stores no duplicates.
-	c, err := client.NewFromEnv(client.WithRepeatUnknown())
+	c, err := client.NewFromEnv()
 	if err != nil {
 		return fmt.Errorf("%w; cmq dev starts a service and prints the variables", err)
 	}

@@ -33,8 +33,7 @@ var nodeFailures = map[string]nodeFailure{
 	"cut off from all": func(c *nodetest.Cluster, id api.NodeID) func() { return c.Machine(id).Silence() },
 }
 
-// The clients have the settings of docs/guides/send-once.md. Each node fails in turn, and stays away until all sends
-// have returned.
+// The clients have only the nodes' addresses. Each node fails in turn, and stays away until all sends have returned.
 func TestNoSendFailsWhenOneNodeFails(t *testing.T) {
 	for name, fail := range nodeFailures {
 		t.Run(name, func(t *testing.T) {
@@ -43,11 +42,10 @@ func TestNoSendFailsWhenOneNodeFails(t *testing.T) {
 				for _, id := range r.c.IDs() {
 					r.sendDuring(fail, id)
 				}
-				require.NotZero(t, r.failedByDefault.Load(), "the faults must fail sends that lack the settings")
+				require.NotZero(t, r.failedWithoutRepeats.Load(), "the faults must fail sends that are not repeated")
 				require.ElementsMatch(t, r.bodies, r.drain("once"))
-				slices.Sort(r.bodies)
-				require.Equal(t, r.bodies, slices.Compact(r.drain("plain")))
-				require.Equal(t, r.bodies, slices.Compact(r.drain("subscribed")))
+				require.ElementsMatch(t, r.bodies, r.drain("plain"))
+				require.ElementsMatch(t, r.bodies, r.drain("subscribed"))
 			})
 		})
 	}
@@ -55,10 +53,10 @@ func TestNoSendFailsWhenOneNodeFails(t *testing.T) {
 
 // failureRun sends each of its bodies in every way that the guide recommends.
 type failureRun struct {
-	t               *testing.T
-	c               *nodetest.Cluster
-	bodies          []string
-	failedByDefault atomic.Int64
+	t                    *testing.T
+	c                    *nodetest.Cluster
+	bodies               []string
+	failedWithoutRepeats atomic.Int64
 }
 
 // linkDelay lets a fault come between the storing of a message and the response.
@@ -67,7 +65,7 @@ const linkDelay = 5 * time.Millisecond
 func startFailureRun(t *testing.T) *failureRun {
 	c := nodetest.Start(t, 3, nodetest.FaultyClock, nodetest.Quiet)
 	sdk, ctx := c.CMQ(1), c.Context()
-	for _, queue := range []string{"default", "plain", "once", "subscribed"} {
+	for _, queue := range []string{"unrepeated", "plain", "once", "subscribed"} {
 		_, err := sdk.CreateQueue(ctx, queue, client.Settings{})
 		require.NoError(t, err)
 	}
@@ -102,15 +100,15 @@ func (r *failureRun) sender(sends *sync.WaitGroup, name string, sdk *client.Clie
 func (r *failureRun) sendDuring(fail nodeFailure, id api.NodeID) {
 	defer nodetest.ImpairOneWay(r.c.Machines(), r.c.Machines(), nodetest.Link{Latency: linkDelay})()
 	var sends sync.WaitGroup
-	repeat, ctx, byDefault := client.WithRepeatUnknown(), r.c.Context(), r.client(id).Queue("default")
+	ctx, unrepeated := r.c.Context(), r.client(id, client.WithRetries(0)).Queue("unrepeated")
 	senders := []func(){
-		r.sender(&sends, fmt.Sprint("HTTP at the failing node ", id), r.client(id, repeat)),
-		r.sender(&sends, fmt.Sprint("HTTP beside the failing node ", id), r.client(id%3+1, repeat)),
-		r.sender(&sends, fmt.Sprint("TCP while node ", id, " fails"), r.client(id, repeat, client.WithTCP())),
+		r.sender(&sends, fmt.Sprint("HTTP at the failing node ", id), r.client(id)),
+		r.sender(&sends, fmt.Sprint("HTTP beside the failing node ", id), r.client(id%3+1)),
+		r.sender(&sends, fmt.Sprint("TCP while node ", id, " fails"), r.client(id, client.WithTCP())),
 		func() {
 			sends.Go(func() {
-				if _, err := byDefault.Send(ctx, "x"); err != nil {
-					r.failedByDefault.Add(1)
+				if _, err := unrepeated.Send(ctx, "x"); err != nil {
+					r.failedWithoutRepeats.Add(1)
 				}
 			})
 		},
