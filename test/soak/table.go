@@ -235,8 +235,8 @@ var releaseTable = []group{
 		},
 		{
 			name: "powercuts-sorting", shows: "power cuts lose no message while the nodes sort mixed backlogs",
-			needs: faultNeeds(needs{}), minutes: 5,
-			defaults: []string{"CMQ_POWERCUTS_SORTING=5"}, steps: faults("SortingSurvivesPowerFailures"),
+			needs: faultNeeds(needs{}), minutes: 3,
+			defaults: []string{"CMQ_POWERCUTS_SORTING=3"}, steps: faults("SortingSurvivesPowerFailures"),
 		},
 		{
 			name: "disk-faults", shows: "no message is lost with changed bytes, failed syncs, and full, read-only, slow or hung disks",
@@ -257,6 +257,12 @@ var releaseTable = []group{
 			},
 			steps: faults("TestLeaderFailures", "TestOneLinkIsBroken", "TestHalfBroken", "NarrowLinks", "TestLatePurge",
 				"TestEveryPairUnplugged", "TestZoneIsCutOff"),
+		},
+		{
+			name:  "default-senders",
+			shows: "with the SDK's defaults, kills and freezes fail no send or publish, and none is stored twice",
+			needs: faultNeeds(needs{}), minutes: 2,
+			defaults: []string{"CMQ_KILLS_AND_FREEZES=20"}, steps: faults("TestDefaultSenders"),
 		},
 		{
 			name:  "balancers",

@@ -23,6 +23,7 @@ type scenario struct {
 // mainScenarios run in CI too.
 var mainScenarios = []scenario{
 	{"encrypted nodes upgrade one at a time", upgradeEncrypted},
+	{"the SDK without options sends through the upgrade", upgradeUnderDefaultSenders},
 	{"the runbook works", followRunbook},
 	{"the installation of the manual", upgradeManualInstallation},
 	{"a single node finalizes by itself", upgradeAlone},
