@@ -76,8 +76,9 @@ race-faults: ## the scenarios of failing replicas, sites and full disks, with th
 
 # The folders whose tests have the tag integration. test/aws is another module.
 INTEGRATION = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=aws '^//go:build integration' ./test)))
-# These tests of test/e2e run under load for long, and have rows in the release check. Only the large size includes them.
+# These tests run under load for long, and have rows in the release check. Only the large size includes them.
 LONG := Test(CostlyTenant|DisksReplaced|OrderedQueueMoves|TwoEmptiedDisksOfThree|RedriveThroughLeaderKills)
+LONG := $(LONG)|TestPaymentsThroughKillsAndFreezes
 LONG := $(LONG)|Test(Consumers|Push|Traces)ThroughFailover|Test(FilteredTopicsThrough|RelocationsThrough|GroupsThroughMovesAnd)Kills
 ifneq ($(CMQ_TEST_SIZE),large)
 SKIP_LONG := -skip '^($(LONG))$$'

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -383,14 +384,13 @@ func ExampleVerifyPush() {
 }
 
 // A prepared message becomes visible when the transaction it belongs to has succeeded. Should this program end in
-// between, the service asks the checker of any program that prepares messages for the queue.
+// between, the service asks the checker of any program that uses the queue. The transaction and the checker compete
+// for one record, so a checker that has answered Rollback makes a late transaction fail.
 func ExampleQueue_SendPrepared() {
-	paid := map[string]bool{"1": true} // a table of the data base, in a program
+	var outcomes sync.Map // examples/database has this as a table, which survives the program
 	c := tcpService(client.WithChecker("orders", func(_ context.Context, queue, msgID string) client.State {
-		if paid[msgID] {
-			return client.Commit
-		}
-		return client.Rollback
+		outcome, _ := outcomes.LoadOrStore(msgID, client.Rollback)
+		return outcome.(client.State)
 	}))
 	defer c.Close()
 	ctx := context.Background()
@@ -401,8 +401,8 @@ func ExampleQueue_SendPrepared() {
 		fmt.Println(err)
 		return
 	}
-	// Here the local transaction runs, and notes the id.
-	fmt.Println(q.Confirm(ctx, client.Decision{ID: id, State: client.Commit}))
+	outcome, _ := outcomes.LoadOrStore(id, client.Commit) // in the local transaction, which fails if the record exists
+	fmt.Println(q.Confirm(ctx, client.Decision{ID: id, State: outcome.(client.State)}))
 	// Output:
 	// <nil>
 }

@@ -16,7 +16,7 @@ unformatted=$(git ls-files -z -co --exclude-standard '*.go' | xargs -0 gofmt -l)
 
 # go mod tidy may need modules that no build needs. Their absence must not stop a contributor who works without a network.
 step "go mod tidy"
-for dir in . test/aws test/browser test/bench/peers examples/opentelemetry; do
+for dir in . test/aws test/browser test/bench/peers examples/opentelemetry examples/database; do
   if ! diff=$($GO -C $dir mod tidy -diff); then
     [ -z "$diff" ] || fail "$diff"$'\n'"$dir/go.mod is not tidy; run: go -C $dir mod tidy"
     echo "lint: $dir/go.mod was not checked, because modules that the check needs are missing"
@@ -29,6 +29,7 @@ build_tool ./vet
 GOFLAGS="${GOFLAGS:-} -tags=$tags" .build/vet ./...
 (cd test/aws && GOFLAGS="${GOFLAGS:-} -tags=$tags" ../../.build/vet ./...)
 (cd test/browser && GOFLAGS="${GOFLAGS:-} -tags=soak" ../../.build/vet ./...)
+(cd examples/database && ../../.build/vet ./...)
 step "go vet for macOS"
 GOFLAGS="${GOFLAGS:-} -tags=$tags" GOOS=darwin GOARCH=arm64 .build/vet ./...
 step "go vet for Windows, where the commands, the SDK and the agent run"

@@ -160,12 +160,14 @@ func program(t *testing.T, path string, env []string) *exec.Cmd {
 	return p
 }
 
-// scenarios returns the names of the folders that have a program.
+// scenarios returns the names of the folders that have a program which checks its own result.
 func scenarios(t *testing.T) (names []string) {
 	mains, err := filepath.Glob("../../examples/*/main.go")
 	require.NoError(t, err)
 	for _, main := range mains {
-		names = append(names, filepath.Base(filepath.Dir(main)))
+		if dir := filepath.Dir(main); dir != databaseModule {
+			names = append(names, filepath.Base(dir))
+		}
 	}
 	require.NotEmpty(t, names)
 	return names

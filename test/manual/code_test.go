@@ -12,12 +12,15 @@ import (
 )
 
 // TestGoCode: each line of Go code in the documentation appears, in the same order, in the SDK's examples, which are compiled and run.
-// The documentation may omit lines.
+// The documentation may omit lines. It may also quote the example with a database.
 func TestGoCode(t *testing.T) {
 	t.Parallel()
 	code, err := os.ReadFile("../../client/example_test.go")
 	require.NoError(t, err)
 	examples := strings.Split(string(code), "\nfunc Example")
+	database, err := os.ReadFile("../../examples/database/prepared.go")
+	require.NoError(t, err)
+	examples = append(examples, string(database))
 	tried := 0
 	for _, pattern := range []string{"../../docs/guides/*.md", "../../docs/*.md", "../../README*.md"} {
 		pages, err := filepath.Glob(pattern)

@@ -23,7 +23,7 @@ type soakTest struct {
 	// minutes is the planned time on two cores with the default sizes. Every row of the release check and of the search
 	// has one. It is no time limit.
 	minutes int
-	// waits marks a row that is idle for nearly all its time. The release check runs the following rows beside it.
+	// waits marks a row that spends much of its time waiting. The release check runs the following rows beside it.
 	waits bool
 	// takes describes the duration of a row without planned minutes. It is empty if nobody has recorded one.
 	takes string

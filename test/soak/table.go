@@ -48,6 +48,17 @@ var releaseTable = []group{
 			steps: []step{command{"make", "race-faults", "CMQ_TEST_SIZE=small"}},
 		},
 		{
+			name:  "payments",
+			shows: "orders from SQLite and PostgreSQL reach 100 merchants among kills and freezes, with one webhook-id",
+			needs: needs{programs: []program{{name: "pg_config", debian: "postgresql libpq-dev"}}},
+			// It waits for freezes and retries, and has no goal for speed. The next two rows use virtual time.
+			minutes: 3, waits: true,
+			defaults: []string{"CMQ_EXAMPLE_POSTGRES=1"},
+			steps: []step{goTest{
+				packages: []string{"./test/examples"}, tag: "integration", tests: []string{"TestPayments"},
+			}},
+		},
+		{
 			name: "sim", shows: "simulated clusters and pairs of sites keep all guarantees through faults, with new seeds",
 			minutes: 1, steps: simulations,
 			defaults: []string{"SIM_SEED=$RANDOM", "SIM_CLUSTERS=250", "SIM_SITES=125", "GOGC=400"},
