@@ -76,8 +76,7 @@ func Example() {
 // A service on this machine, as cmq dev runs it, and the key that it tells you to export.
 func ExampleNew() {
 	ctx := context.Background()
-	c, err := client.New("http://127.0.0.1:7670", os.Getenv("CMQ_SECRET_ID"), os.Getenv("CMQ_SECRET_KEY"),
-		client.WithRepeatUnknown()) // sends survive the failure of a node, but may then be stored twice
+	c, err := client.New("http://127.0.0.1:7670", os.Getenv("CMQ_SECRET_ID"), os.Getenv("CMQ_SECRET_KEY"))
 	if err != nil {
 		log.Fatal(err)
 	}
