@@ -33,7 +33,7 @@ type Replay struct {
 	Total     int64 `param:"replayMsgNum"`          // messages that it goes through, before the filters
 	Remaining int64 `param:"replayRemainingMsgNum"` // not read or not delivered yet; a cancel skips them
 	Accepted  int64 `param:"replayAcceptedMsgNum"`  // by the subscription's filters, so far
-	Missed    int64 `param:"replayMissedMsgNum"`    // they expired before their delivery, or were unreadable
+	Missed    int64 `param:"replayMissedMsgNum"`    // they expired, left the window, or were unreadable
 
 	// SkippedGroups counts the groups whose unread messages Topic.DeleteWaiting has given up.
 	SkippedGroups int64 `param:"replaySkippedGroupNum"`

@@ -20,7 +20,7 @@ package api
 // file named old_levels.go in the package that compares it. test/lint checks both.
 
 // FeatureRecordedAges: shards record when messages did not age and when they failed, and the shard of a subscription
-// knows of its pause.
+// knows of its pause. A replay in such a shard counts the messages that are deleted ahead of it as missed.
 const FeatureRecordedAges = SharedLevel(Level10)
 
 // FeaturePauseMetrics: MetricPaused exists, and every leader reports MetricExpiresIn.

@@ -307,7 +307,7 @@ type ReplayStatus struct {
 	// Remaining counts those that are not read yet, or wait for their delivery. A cancelled replay has skipped them.
 	Remaining int64 `json:"remaining"`
 	Accepted  int64 `json:"accepted"` // by the subscription's filters, so far
-	Missed    int64 `json:"missed"`   // they expired before their delivery, or were unreadable
+	Missed    int64 `json:"missed"`   // they expired or were deleted before their delivery, or were unreadable
 
 	// SkippedGroups counts the groups whose waiting messages were deleted while the replay was reading. Their unread
 	// messages count like those that the filters reject.

@@ -141,14 +141,15 @@ func (b *Broker) advanceReplay(s *shard, r queue.Replay, next uint64) {
 }
 
 // progress returns the replay of s, with Left and Missed as they are now. The history does not know its readers, so a
-// replay finds out later what has expired ahead of it. What the owner has deleted meanwhile then counts as missed too.
+// replay finds out later what has expired or was deleted ahead of it. A shard from before level 10 counts deletions
+// only together with an expiry.
 func (b *Broker) progress(s *shard) queue.Replay {
 	r, history := *s.Replay(), b.historyOf(s)
 	if !r.Reads() {
 		return r
 	}
 	left := history.CountPending(r.Next, r.End)
-	if low, _ := history.Bounds(); low > r.Next || history == &noHistory {
+	if low, _ := history.Bounds(); s.RecordsAges() || low > r.Next || history == &noHistory {
 		r.Missed += r.Left - min(left, r.Left)
 	}
 	r.Left = left

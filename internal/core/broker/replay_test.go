@@ -173,7 +173,11 @@ func (r *replayRig) removeFromHistory(number uint64, expire bool) {
 	if expire {
 		call, first = &command.Expire{Watermarks: []command.LaneWatermarks{{Low: number + 1}}}, 0
 	}
+	before := r.b.ReplayStatus(replayer)
 	require.Nil(r.t, r.do(theHistory, call).Err)
+	if before != nil && r.b.RecordsAges(replayer) {
+		require.Equal(r.t, before.Total, r.b.ReplayStatus(replayer).Total, "what has left counts as missed")
+	}
 	for n := first; n <= number; n++ {
 		r.removed[n] = true
 	}
@@ -181,6 +185,10 @@ func (r *replayRig) removeFromHistory(number uint64, expire bool) {
 		unread := r.b.shards[replayer].Replay().Next
 		r.owed = slices.DeleteFunc(r.owed, func(m replayMessage) bool { return m.replayed && m.number >= unread && r.removed[m.number] })
 	}
+}
+
+func (r *replayRig) recordAges() {
+	require.Nil(r.t, r.do(replayer, &command.Expire{RecordAges: true}).Err)
 }
 
 func (r *replayRig) cancel() {
@@ -265,6 +273,9 @@ func TestReplayAgainstModel(t *testing.T) {
 		r := newReplayRig(t, rt, rapid.SampledFrom(slices.Sorted(maps.Keys(replayKinds))).Draw(rt, "kind"))
 		limits := []api.CopyCount{{}, {Messages: 2, Bytes: 1000}, {Messages: 1000, Bytes: 30}, api.MaxBlockedCopies()}
 		r.maxBlocked = rapid.SampledFrom(limits).Draw(rt, "maxBlocked")
+		if rapid.Bool().Draw(rt, "level 10") {
+			r.recordAges()
+		}
 		r.publishSome(4)
 		if early := rapid.Uint64Range(0, 5).Draw(rt, "early start"); early < r.published { // else only a step starts one
 			r.attempt(1)
@@ -339,6 +350,23 @@ func TestUnreadableMessagesCountAsMissed(t *testing.T) {
 	r.removeFromHistory(1, true)
 	status := r.b.ReplayStatus(replayer)
 	require.Equal(t, []int64{3, 2, 1}, []int64{status.Total, status.Missed, status.Remaining})
+}
+
+func TestMessagesDeletedAheadOfAReplayCountAsMissedFromLevel10(t *testing.T) {
+	for recordsAges, missed := range map[bool]int64{false: 0, true: 2} {
+		r := newReplayRig(t, t, "outbox")
+		if recordsAges {
+			r.recordAges()
+		}
+		r.publishSome(4)
+		r.startAt(0)
+		r.removeFromHistory(2, false)
+		r.removeFromHistory(3, false)
+		require.Equal(t, missed, r.b.ReplayStatus(replayer).Missed)
+		r.nextPage(3)()
+		status := r.b.ReplayStatus(replayer)
+		require.Equal(t, []int64{2 + missed, missed}, []int64{status.Total, status.Missed})
+	}
 }
 
 func TestDeadLettersBehindCopiesDoNotExpire(t *testing.T) {

@@ -71,7 +71,7 @@ func (v *replayView) rows() [][]string {
 	}
 	if v.Missed > 0 {
 		rows = append(rows, []string{"replay missed",
-			fmt.Sprintf("%d (expired before their delivery, or unreadable)", v.Missed)})
+			fmt.Sprintf("%d (expired or deleted before their delivery, or unreadable)", v.Missed)})
 	}
 	if v.SkippedGroups > 0 {
 		rows = append(rows, []string{"replay skipped groups", v.skippedGroups()})
