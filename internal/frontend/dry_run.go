@@ -27,11 +27,14 @@ func (b *Backend) DryRun() *Backend {
 	return &dry
 }
 
-// CheckJob checks the permissions and the filters of a new job as Start does, and starts nothing.
+// CheckJob checks the permissions, the filters and the target of a new job as Start does, and starts nothing.
 func (b *Backend) CheckJob(t Target, order api.JobSpec) error {
 	job := &api.Job{Spec: &order}
 	if refusal := cmp.Or(b.checkTLS(&t), checkSearch(job)); refusal != nil {
 		return refusal
+	}
+	if api.FoldName(order.Target) == api.FoldName(t.name) {
+		return api.ErrJobTarget
 	}
 	return b.checkJob(&t, job)
 }

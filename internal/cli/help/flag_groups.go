@@ -63,7 +63,7 @@ func flagGroups(path string) []group {
 	case "cmq queue peek", "cmq queue dead-letters", "cmq queue redrive", "cmq queue move-messages", "cmq queue delete-messages":
 		return []group{
 			{"Selecting messages", "state id search json-path unwrap header group no-group since until"},
-			{"Selecting dead letters", "from reason error no-error"},
+			{"Selecting dead letters", "dead-letters from reason error no-error"},
 			{"Printing", "limit all tail position body"},
 			{"Running", "dry-run yes rate no-wait"},
 		}

@@ -118,7 +118,7 @@ func (p *peekOptions) parseIDs(a *app.App) {
 
 // parseDeadLetterFilter parses --reason, --error and --no-error. resolveSource adds --from.
 func (p *peekOptions) parseDeadLetterFilter(a *app.App) error {
-	if p.reason == "" && p.errorText == "" && !p.noError {
+	if p.reason == "" && p.errorText == "" && !p.noError && !p.onlyDead {
 		return nil
 	}
 	if p.errorText != "" && p.noError {

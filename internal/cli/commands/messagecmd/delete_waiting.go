@@ -16,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/notice"
 )
 
 // waitingView is the JSON form of the result of cmq subscription delete-messages --waiting.
@@ -43,6 +44,11 @@ func (r *failedRunner) deleteWaiting(a *app.App, cmd *cobra.Command, topic, name
 				return err
 			}
 			noteSiblings(ctx, a, t, name)
+			if name == client.TopicHistory {
+				for _, text := range notice.RunningReplays(ctx, t) {
+					fmt.Fprintln(a.Stderr, text)
+				}
+			}
 			if r.dryRun {
 				return showWaiting(a, messages+" that would be deleted", found, true)
 			}

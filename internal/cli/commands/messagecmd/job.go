@@ -34,6 +34,7 @@ type jobRunner struct {
 	verb                string   // "moved" or "deleted"
 	idsUnchecked        bool     // the search for the messages of --id has failed, for example because the key may not peek
 	mayOmit             bool     // the last search may have missed delayed messages that became due
+	previewed           int      // the number of messages that the preview has said the job will take
 	redrive             bool     // messages return to the queues that dead-lettered them
 	begin               func(context.Context, *client.Queue, []string, client.JobOptions) (*client.Job, error)
 }
@@ -44,7 +45,7 @@ const jobsHelp = "\n\n" +
 	"failure; each message leaves the queue exactly once. The command shows the progress. Ctrl-C ends\n" +
 	"the command but not the job; see: cmq job. If the job skips messages, the command says how many and why, and its exit code is 1.\n" +
 	"\nIf the queue or the destination is FIFO, a job that moves messages also skips those behind a skipped message of their group.\n" +
-	"--dry-run checks the permissions, counts the messages, shows some of them, and changes nothing.\n" +
+	"--dry-run checks that the job can start, counts the messages, shows some of them, and changes nothing.\n" +
 	"TIME is a time such as 2026-01-31T12:00:00Z, Unix seconds, or a duration before now, such as 2h."
 
 func queueRedrive(a *app.App) *cobra.Command {
@@ -74,7 +75,8 @@ func queueDeleteMessages(a *app.App) *cobra.Command {
 	}}
 	cmd := jobStartCommand(a, &m, &cobra.Command{
 		Use: "delete-messages NAME", Short: "delete messages selected by content, id or age", Args: cmdline.ExactArgs("NAME"),
-		Long: "Deletes the selected messages. If rewind is on for the queue, cmq queue rewind can restore them." + jobsHelp,
+		Long: "Deletes the selected messages. If rewind is on for the queue, cmq queue rewind can restore them.\n" +
+			"Without --yes, it shows them first, and spares the messages that are sent while you decide." + jobsHelp,
 	})
 	cmd.Flags().BoolVar(&m.yes, "yes", false, "do not show a preview or ask for confirmation")
 	return cmd
@@ -97,7 +99,7 @@ func jobStartCommand(a *app.App, m *jobRunner, cmd *cobra.Command) *cobra.Comman
 		if err := m.parseGroup(f, a); err != nil {
 			return err
 		}
-		if m.verb == "deleted" && m.GroupID == nil && !slices.ContainsFunc(filterFlagNames, f.Changed) {
+		if m.verb == "deleted" && m.GroupID == nil && !m.onlyDead && !slices.ContainsFunc(filterFlagNames, f.Changed) {
 			return exit.Usagef("select the messages with a filter, such as --search TEXT or --until 2h; to delete all messages permanently, including "+
 				"those in flight, use: cmq queue clear %s", args[0])
 		}
@@ -135,10 +137,13 @@ func (m *jobRunner) run(ctx context.Context, a *app.App, c *client.Client, args 
 	missing := m.missingIDs(found)
 	m.noteSharedIDs(a.Stderr, found)
 	asks := m.verb == "deleted" && !m.yes
-	if m.dryRun {
-		if err := m.checkStart(ctx, a, c, args); err != nil {
+	if m.dryRun || asks {
+		if err := cmp.Or(m.checkStart(ctx, a, c, args), checkNoJobRuns(ctx, c, q)); err != nil {
 			return err
 		}
+	}
+	if asks && !m.dryRun && found == nil {
+		m.endSelection(ctx, a, q)
 	}
 	missed := m.missedEnvelopes(ctx, c, q)
 	if m.dryRun || !asks {
@@ -156,6 +161,9 @@ func (m *jobRunner) run(ctx context.Context, a *app.App, c *client.Client, args 
 			return err
 		}
 		if err := m.checkNoNewMatches(ctx, c, q, found); err != nil {
+			return err
+		}
+		if err := m.checkNotGrown(ctx, c, q); err != nil {
 			return err
 		}
 	}

@@ -107,6 +107,7 @@ func (m *jobRunner) preview(ctx context.Context, a *app.App, c *client.Client, q
 	if err != nil {
 		return err
 	}
+	m.previewed = n
 	if m.mayOmit {
 		fmt.Fprintln(a.Stderr, "cmq: delayed messages became due or got another delay, so the numbers may be too low")
 	}

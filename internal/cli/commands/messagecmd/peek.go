@@ -31,7 +31,7 @@ type peekOptions struct {
 	header                  string
 	all                     bool
 	from, reason, errorText string // select dead letters
-	noError                 bool
+	noError, onlyDead       bool
 	unwrapGiven             bool
 	ofSubscription          bool // reason selects failed messages
 }
@@ -99,6 +99,7 @@ func (p *peekOptions) addContentFlags(f *pflag.FlagSet) {
 // addFilterFlags is like addContentFlags, but also adds the flags that select dead letters by source and cause.
 func (p *peekOptions) addFilterFlags(f *pflag.FlagSet) {
 	p.addContentFlags(f)
+	f.BoolVar(&p.onlyDead, "dead-letters", false, "only dead letters, from any source")
 	f.StringVar(&p.from, "from", "", "only dead letters from this `QUEUE`, from TOPIC/SUBSCRIPTION, or from a source id that cmq queue dead-letters shows")
 	f.StringVar(&p.reason, "reason", "", "only dead letters with this reason: maxReceiveCount, maxTimeToLive or consumer")
 	f.StringVar(&p.errorText, "error", "", "only dead letters with this error `TEXT`, or with this pattern that cmq queue dead-letters shows")

@@ -311,33 +311,7 @@ func queueClear(a *app.App) *cobra.Command {
 // destructiveQueueCommand builds a command that runs only after the user has typed the queue's name again, or with --yes.
 func destructiveQueueCommand(a *app.App, verb, short, done string, do func(context.Context, *client.Client, string) error) *cobra.Command {
 	cmd := &cobra.Command{Use: verb + " NAME", Short: short, Args: cmdline.ExactArgs("NAME")}
-	runAfterConfirmation(a, cmd, "queue", verb, done, nil, func(ctx context.Context, c *client.Client, args []string) error { return do(ctx, c, args[0]) })
+	runAfterConfirmation(a, cmd, "queue", verb, done, describeQueueLoss,
+		func(ctx context.Context, c *client.Client, args []string) error { return do(ctx, c, args[0]) })
 	return cmd
-}
-
-// runAfterConfirmation makes cmd call do after the user has typed its last argument again, or with --yes.
-// If loss is not nil, it returns a sentence for the question that says which messages are deleted.
-func runAfterConfirmation(
-	a *app.App, cmd *cobra.Command, thing, verb, done string,
-	loss func(context.Context, *client.Client, []string) string, do func(context.Context, *client.Client, []string) error,
-) {
-	yes := cmd.Flags().Bool("yes", false, "do not ask for confirmation")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		name := args[len(args)-1]
-		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			if !*yes {
-				fmt.Fprintf(a.Stderr, "The %s is at %s.\n", thing, a.DescribeEndpoints())
-				if loss != nil {
-					fmt.Fprintln(a.Stderr, loss(ctx, c, args))
-				}
-				if err := a.Confirm(ctx, thing, name, verb); err != nil {
-					return err
-				}
-			}
-			if err := do(ctx, c, args); err != nil {
-				return err
-			}
-			return a.PrintDone(done, name)
-		})
-	}
 }

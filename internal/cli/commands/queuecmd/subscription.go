@@ -420,12 +420,18 @@ func (v *subscriptionView) agentText() string {
 
 func subscriptionDelete(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "delete TOPIC NAME", Short: "delete a subscription with its undelivered and failed messages", Args: cmdline.ExactArgs("TOPIC", "NAME")}
-	loss := func(ctx context.Context, c *client.Client, args []string) string {
+	loss := func(ctx context.Context, c *client.Client, args []string) deletion {
 		at, err := c.Topic(args[0]).Subscription(ctx, args[1])
 		if err != nil { // a key may have the permission to delete, but not to read
-			return fmt.Sprintf("Its waiting and failed messages will be deleted, and cannot be counted: %v", err)
+			text := fmt.Sprintf("Its waiting and failed messages will be deleted, and cannot be counted: %v", err)
+			return deletion{text: text}
 		}
-		return fmt.Sprintf("Its %d waiting and %d failed message(s) will be deleted.", at.MsgCount, at.FailedMessages)
+		d := deletion{created: at.Created}
+		d.text = fmt.Sprintf("Its %d waiting and %d failed message(s) will be deleted.", at.MsgCount, at.FailedMessages)
+		if at.Replay.State == client.ReplayRunning {
+			d.also(at.Replay.Remaining, "Its replay ends, with %d message(s) left.")
+		}
+		return d
 	}
 	runAfterConfirmation(a, cmd, "subscription", "delete", "deleted", loss, func(ctx context.Context, c *client.Client, args []string) error {
 		return c.Topic(args[0]).Unsubscribe(ctx, args[1])

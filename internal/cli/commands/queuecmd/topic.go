@@ -228,16 +228,21 @@ func topicDelete(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "delete NAME",
 		Short: "delete a topic that has no subscriptions, with the messages in its rewind window",
 		Args:  cmdline.ExactArgs("NAME")}
-	loss := func(ctx context.Context, c *client.Client, args []string) string {
-		text := "No waiting or failed messages will be deleted: the command fails if the topic still has subscriptions."
+	loss := func(ctx context.Context, c *client.Client, args []string) (d deletion) {
+		d.text = "No waiting or failed messages will be deleted: " +
+			"the command fails if the topic still has subscriptions."
 		switch at, err := c.Topic(args[0]).Attributes(ctx); {
 		case errors.Is(err, client.ErrTopicNotExist):
 		case err != nil: // a key may have the permission to delete, but not to read
-			text += fmt.Sprintf("\nAny messages in its rewind window will be deleted, and cannot be counted: %v", err)
+			d.text += fmt.Sprintf("\nAny messages in its rewind window will be deleted, and cannot be counted: %v", err)
 		case at.Rewind > 0:
-			text += fmt.Sprintf("\nThe %d message(s) in its rewind window will be deleted.", at.RewindMsgNum)
+			d.created = at.Created
+			d.text += fmt.Sprintf("\nThe %d message(s) in its rewind window will be deleted.", at.RewindMsgNum)
+			d.kinds = []string{"window"}
+		default:
+			d.created = at.Created
 		}
-		return text
+		return d
 	}
 	runAfterConfirmation(a, cmd, "topic", "delete", "deleted", loss, func(ctx context.Context, c *client.Client, args []string) error {
 		return c.DeleteTopic(ctx, args[0])
