@@ -54,17 +54,10 @@ func (b *Backend) ChangeMessage(ctx context.Context, t Target, c MessageChange) 
 	case api.ChangeDeadLetter:
 		call.Reason = api.TruncateReason(cmp.Or(c.Reason, operatorReason))
 	case api.ChangeMove:
-		target, err := b.unguarded.FindQueue(ctx, t.owner, c.Target)
-		if errors.Is(err, api.ErrQueueNotExist) {
-			return was, api.ErrUnsupported("the target queue %s does not exist; create it first", c.Target)
-		}
+		call.To, err = b.moveTarget(ctx, &t, shards[0].Queue(), c.Target)
 		if err != nil {
 			return was, err
 		}
-		if target.ID == shards[0].Queue() {
-			return was, api.ErrJobTarget
-		}
-		call.To = target.ID
 	}
 	if t.subscription != "" && c.Change == api.ChangeDelete && c.At == nil {
 		return b.deleteCopies(ctx, &t, shards[0], &c)
@@ -83,6 +76,53 @@ func (b *Backend) ChangeMessage(ctx context.Context, t Target, c MessageChange) 
 		err = api.ErrUnsupported("the message waits for the delay of an earlier message of its group; release that message")
 	}
 	return was, err
+}
+
+// CheckMessageChange returns the error that ChangeMessage would return now. It changes nothing.
+func (b *Backend) CheckMessageChange(ctx context.Context, t Target, c MessageChange) error {
+	if err := b.checkMessageChange(&t, &c); err != nil {
+		return err
+	}
+	shards, err := b.shardsOf(ctx, &t)
+	if err != nil {
+		return err
+	}
+	if c.Change == api.ChangeMove {
+		if _, err := b.moveTarget(ctx, &t, shards[0].Queue(), c.Target); err != nil {
+			return err
+		}
+	}
+	if t.subscription != "" && c.Change == api.ChangeDelete && c.At == nil { // as in deleteCopies
+		_, found, err := b.search(ctx, shards, api.Peek{ID: c.ID, Copies: c.Copies, Max: 1})
+		if err == nil && len(found) == 0 {
+			return api.ErrNoSuchMessage
+		}
+		return err
+	}
+	was, err := b.findMessage(ctx, &t, shards, &c)
+	switch {
+	case err != nil:
+		return err
+	case was.State == api.StateLocked && !was.Retrying && !c.Force:
+		return api.ErrInFlight
+	case was.State == api.StatePrepared && (c.Change != api.ChangeDelete || !c.Force):
+		return errPrepared
+	}
+	return nil
+}
+
+// moveTarget returns the id of the named queue, if messages can be moved there from source.
+func (b *Backend) moveTarget(ctx context.Context, t *Target, source api.QueueID, name string) (api.QueueID, error) {
+	target, err := b.unguarded.FindQueue(ctx, t.owner, name)
+	switch {
+	case errors.Is(err, api.ErrQueueNotExist):
+		return 0, api.ErrUnsupported("the target queue %s does not exist; create it first", name)
+	case err != nil:
+		return 0, err
+	case target.ID == source:
+		return 0, api.ErrJobTarget
+	}
+	return target.ID, nil
 }
 
 // deleteCopies deletes every message with an id from a subscription, where each replay may have left one. It returns the

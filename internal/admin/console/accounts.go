@@ -69,12 +69,16 @@ func (v *pageRequest) changeAccount(a *accessHead) error {
 		return v.showKey(created.Key, "cmq account create "+shellQuote(created.Name))
 	case "delete":
 		c.Type = name
+		c.Why = v.cannotDeleteAccount(a, change.Account)
 	case "disable":
 		c.Title, c.Button, c.Says = name, v.t("access.disable"), []string{v.t("account.disableAbout")}
 	case "enable":
 		c = nil
 	default:
 		return api.ErrParameters
+	}
+	if c != nil && change.Account == v.Account {
+		c.Says = append(c.Says, v.t("account.own"))
 	}
 	if c != nil && !v.confirmed(c) {
 		return nil
@@ -83,6 +87,20 @@ func (v *pageRequest) changeAccount(a *accessHead) error {
 		return err
 	}
 	return v.redirectDone("access", "access/accounts")
+}
+
+// cannotDeleteAccount returns why the account with this number cannot be deleted, or "".
+func (v *pageRequest) cannotDeleteAccount(a *accessHead, number string) string {
+	i := slices.IndexFunc(a.All, func(item adminapi.Account) bool { return item.Number == number })
+	switch {
+	case i < 0:
+		return v.errorText(v.errNotFound(number))
+	case number == api.FirstAccount:
+		return v.t("account.isFirst")
+	case a.All[i].Queues+a.All[i].Topics > 0:
+		return v.t("account.inUse", a.All[i].Queues, a.All[i].Topics)
+	}
+	return ""
 }
 
 // quotaNames are the names of the quotas as they appear after --max- on the command line.

@@ -122,6 +122,20 @@ func (v *pageRequest) changeSilence() error {
 	return v.changeAlarms(&adminapi.AlarmChange{Do: adminapi.Silence, Silence: silence}, "access", "alarms/silences")
 }
 
+// channelInUse names a rule that sends to the channel, or returns "".
+func (v *pageRequest) channelInUse(name string) string {
+	all, err := v.activeAlarms(0, 1)
+	if err != nil { // the deletion checks this too
+		return ""
+	}
+	for _, rule := range all.Rules {
+		if slices.Contains(rule.Channels, name) {
+			return v.t("channel.inUse", rule.Name)
+		}
+	}
+	return ""
+}
+
 func (v *pageRequest) changeChannel() error {
 	change, done := &adminapi.AlarmChange{Name: v.formValue("channel")}, "access"
 	switch v.formValue("do") {
@@ -129,7 +143,9 @@ func (v *pageRequest) changeChannel() error {
 		change.Do, done = adminapi.TestChannel, "tested"
 	case "delete":
 		change.Do = adminapi.DeleteChannel
-		if !v.confirmed(v.deletion(change.Name, v.t("channel.deleteAbout"), "cmq alarm channel delete "+shellQuote(change.Name))) {
+		c := v.deletion(change.Name, v.t("channel.deleteAbout"), "cmq alarm channel delete "+shellQuote(change.Name))
+		c.Check = func() string { return v.channelInUse(change.Name) }
+		if !v.confirmed(c) {
 			return nil
 		}
 	default:

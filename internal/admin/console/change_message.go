@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -61,12 +60,21 @@ func (v *pageRequest) changeMessage(action frontend.Action, in, id string) (err 
 			return v.localizedError("bad.target")
 		}
 		c.Title, c.Command = c.Title+" → "+change.Target, c.Command+formatFlags("to", change.Target)
+		if target, err := v.queueNamed(change.Target); err == nil {
+			c.actsOn(target.ID)
+		}
 	}
-	if strings.HasSuffix(in, "/"+frontend.HistoryName) {
+	if t, ok := v.Head.(*topicHead); ok && t.IsWindow() {
 		c.Says = []string{v.t("window.deleteOne"), v.t("window.copiesStay")}
+		c.destroys(v.replayLosses(t)...)
 	}
 	if change.Force {
 		c.Says, c.Command = append(c.Says, v.t("changeAbout.force")), c.Command+" --force"
+	}
+	c.Check = func() string {
+		return v.refusalOf(action, in, func(ctx context.Context, to frontend.Target) error {
+			return v.config.Backend.CheckMessageChange(ctx, to, change)
+		})
 	}
 	if !v.confirmed(c) {
 		return nil

@@ -9,7 +9,8 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
-// confirmation is the page that describes an action and asks the user to confirm it.
+// confirmation is the page that describes an action and asks the user to confirm it. A handler builds it for the review
+// and again for the confirming request. review.go makes sure that both are about the same action.
 type confirmation struct {
 	Title, Button string
 	Says          []string
@@ -18,6 +19,14 @@ type confirmation struct {
 	Type          string // text that the user must type; if empty, pressing the button is enough
 	Why           string // why the action is impossible; empty if it is possible
 	Harmless      bool
+
+	// Check runs before the page is shown, unless Why is set. It returns Why, and may add to the description. It does
+	// not run for the confirming request, because the action checks itself. It may be nil.
+	Check func() string
+
+	objects []string // see actsOn
+	losses  []string // see destroys
+	count   *int64   // see selects
 
 	Changes  []*field
 	Messages []peekedMessage // a sample of the affected messages
@@ -32,12 +41,20 @@ func (v *pageRequest) confirming() bool { return v.r.PostForm.Has("confirm") && 
 
 // confirmed reports whether the user has confirmed the action. If not, it renders the confirmation page.
 func (v *pageRequest) confirmed(c *confirmation) bool {
+	v.actsOnSubject(c)
+	if v.confirming() {
+		v.Bad = v.changeSinceReview(c)
+	}
 	if v.confirming() {
 		if c.Type == "" || v.formValue("confirm") == c.Type {
 			return true
 		}
 		v.Bad = v.t("bad.confirm", c.Type)
 	}
+	if c.Why == "" && c.Check != nil {
+		c.Why = c.Check()
+	}
+	v.recordReview(c)
 	c.Fields = maps.Clone(v.r.PostForm)
 	delete(c.Fields, "confirm")
 	c.Back = cmp.Or(c.Back, v.Here)

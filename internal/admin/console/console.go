@@ -20,6 +20,7 @@ import (
 	"github.com/opencmq/cmq/internal/admin/console/formstore"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/iam/auth"
 	"github.com/opencmq/cmq/internal/iam/quota"
@@ -52,6 +53,8 @@ type Config struct {
 
 	Protocols []api.Protocol         // the protocols that subscriptions may use
 	Endpoint  func(url string) error // returns an error for a URL to which the node never delivers messages
+
+	CheckChange func(meta.Command) *api.Error // see meta.Table.Check; it checks no permissions
 
 	PublicURL string                      // see awscall.Config.PublicURL; may be empty
 	AWSNumber func(account string) string // returns the 12 digits of an account in URLs and ARNs

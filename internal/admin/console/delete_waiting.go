@@ -20,6 +20,9 @@ func (v *pageRequest) deleteWaiting(t *topicHead) error {
 		}
 		deletion.Until = max(at.UnixMilli(), 1)
 	}
+	look := api.Peek{Until: deletion.Until}
+	v.endSelection(&look, v.config.Clock.Now)
+	deletion.Until = look.Until
 	group, err := v.selectedGroup("waitingGroup")
 	if err != nil {
 		return err
@@ -35,7 +38,6 @@ func (v *pageRequest) deleteWaiting(t *topicHead) error {
 		return err
 	}
 	until := formatTimestamp(time.UnixMilli(deletion.Until))
-	v.r.PostForm.Set("until", until) // the confirmation then spares the messages that are published meanwhile
 	c := &confirmation{
 		Title: t.subscriptionTitle() + " · " + v.t("waiting.delete"), Button: v.t("waiting.delete"), Type: t.Sub.Name,
 		Says:    []string{v.t("waiting.confirm", n, until), v.t("waiting.shared")},
@@ -47,16 +49,14 @@ func (v *pageRequest) deleteWaiting(t *topicHead) error {
 		c.Says = append(c.Says, v.t("waiting.ofAllGroups"))
 	}
 	if deletion.SkipsUnread {
-		c.Says = append(c.Says, v.t("waiting.skipsUnread"))
-		if !v.r.PostForm.Has("skipsUnread") { // a replay that has begun since the question needs a new one
-			v.r.PostForm.Del("confirm")
-		}
-		v.r.PostForm.Set("skipsUnread", "1")
+		c.destroys(loss{"unread", v.t("waiting.skipsUnread")})
 	}
 	if t.IsWindow() {
 		c.Title, c.Button, c.Type = t.Name+" · "+v.t("window.delete"), v.t("window.delete"), t.Name
 		c.Says = []string{v.t("window.confirm", n, until), v.t("window.copiesStay")}
+		c.destroys(v.replayLosses(t)...)
 	}
+	c.selects(n)
 	if !v.confirmed(c) {
 		return nil
 	}

@@ -15,6 +15,6 @@
 //
 // Start with routes.go, which lists the pages. The shared code is in session.go (authentication), page_request.go (one request),
 // admin_client.go (calls to the admin handler), input.go (parsing), view.go, catalog.go and chart.go (formatting), form.go (settings
-// forms with a review step) and confirm.go (confirmation pages). submission.go lets every form act only once, and
-// kept_input.go keeps what was typed into it. Most other files implement one page or a group of pages.
+// forms with a review step), confirm.go and review.go (confirmation pages). submission.go lets every form act only
+// once, and kept_input.go keeps what was typed into it. Most other files implement one page or a group of pages.
 package console

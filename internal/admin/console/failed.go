@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -83,7 +84,10 @@ func (v *pageRequest) changeFailed(t *topicHead) error {
 	if !known {
 		return api.ErrParameters
 	}
-	change := frontend.FailedChange{Delete: do == "delete", CountOnly: !v.confirming(), Filter: look}
+	if len(look.IDs) == 0 {
+		flags += v.endSelection(&look, func() time.Time { return v.newestFailed(name, look) })
+	}
+	change := frontend.FailedChange{Delete: do == "delete", CountOnly: true, Filter: look}
 	n, err := v.applyFailedChange(name, change)
 	if err != nil {
 		return err
@@ -92,14 +96,38 @@ func (v *pageRequest) changeFailed(t *topicHead) error {
 		Title: t.subscriptionTitle() + " · " + v.t("failed."+verb), Button: v.t("failed." + verb),
 		Says: []string{v.t("failedAbout."+verb, n)}, Command: t.command(verb) + flags, Harmless: !change.Delete,
 	}
-	if change.CountOnly && v.Denied("PeekSubscriptionMessage", name) == "" {
+	c.selects(n)
+	if !v.confirming() && v.Denied("PeekSubscriptionMessage", name) == "" {
 		sample, _ := v.scan(name, look, failedSample, nil) // the confirmation works without it
 		c.Messages = sample.Messages
 	}
 	if !v.confirmed(c) {
 		return nil
 	}
+	change.CountOnly = false
+	if _, err := v.applyFailedChange(name, change); err != nil {
+		return err
+	}
 	return v.redirectDone("access", pagePath(name)+"/failed-messages")
+}
+
+// newestFailed returns the publish time of the newest failed message that matches look, or the present if that is
+// unknown. As the end of a selection, it leaves out a backlog that keeps failing.
+func (v *pageRequest) newestFailed(name string, look api.Peek) time.Time {
+	var newest int64
+	v.callIfAllowed(frontend.PeekSubscriptionMessage, name, func(ctx context.Context, to frontend.Target) {
+		found, err := v.config.Backend.SummarizeFailed(ctx, to, look)
+		if err != nil || found.Next != nil {
+			return
+		}
+		for _, g := range found.Summary.Groups {
+			newest = max(newest, g.Last)
+		}
+	})
+	if newest == 0 {
+		return v.config.Clock.Now()
+	}
+	return time.UnixMilli(newest)
 }
 
 // failedSample is the number of messages that a confirmation shows.

@@ -81,7 +81,8 @@ type form struct {
 	err    error // the error for the first invalid value that was read
 
 	notices func() []string // says which messages the changes endanger; may be nil
-	losses  func() []string // says which messages they delete at once; may be nil
+	dryRun  func() error    // returns the error with which saving would be refused; may be nil
+	losses  func() []loss   // says which messages they delete at once; may be nil
 	deletes bool            // losses has returned some; review sets it before it calls notices
 }
 
@@ -254,20 +255,25 @@ func (f *form) review(of, command string, save func() error) error {
 	if len(c.Changes) == 0 {
 		return v.localizedError("form.unchanged")
 	}
-	if f.losses != nil && !(v.confirming() && v.formValue("confirm") == of) {
-		c.Says = f.losses()
+	if f.dryRun != nil && !v.confirming() {
+		if err := f.dryRun(); err != nil {
+			return err
+		}
+	}
+	if f.losses != nil {
+		c.destroys(f.losses()...)
 	}
 	f.deletes = len(c.Says) > 0
 	if f.deletes {
 		c.Type = of
 	}
-	if f.deletes && v.formValue("confirm") == "" { // the review that the user has confirmed showed no loss yet
-		v.r.PostForm.Del("confirm")
+	c.Check = func() string {
+		if f.notices != nil {
+			c.Says = append(c.Says, f.notices()...)
+		}
+		c.Harmless = len(c.Says) == 0
+		return ""
 	}
-	if f.notices != nil && !v.confirming() {
-		c.Says = append(c.Says, f.notices()...)
-	}
-	c.Harmless = len(c.Says) == 0
 	if !v.confirmed(c) {
 		return nil
 	}

@@ -99,10 +99,10 @@ func splitCommas(text string) (list [][]byte) {
 	return list
 }
 
-// parseTime parses an RFC 3339 time, or a duration that counts back from now.
+// parseTime parses an RFC 3339 time, or a duration that counts back from reviewTime.
 func (v *pageRequest) parseTime(text string) (time.Time, bool) {
 	if back, ok := parseDuration(text); ok {
-		return v.config.Clock.Now().Add(-back), true
+		return v.reviewTime().Add(-back), true
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	return at, err == nil

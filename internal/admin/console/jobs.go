@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
@@ -151,10 +152,14 @@ func (v *pageRequest) parseJobOrder(q *queueHead) (order *api.JobSpec, command s
 			return nil, "", fmt.Errorf("%s: %s", oneLine(name, 64), v.errorText(err))
 		}
 	}
-	if order.Delete && which == "" && !selects { // all dead letters; the command needs a filter
-		which = formatFlags("until", formatTimestamp(v.config.Clock.Now()))
+	if dead := order.Filter.Dead; !selects && dead != nil && *dead == (api.DeadLetterFilter{}) {
+		which += " --dead-letters"
 	}
-	return order, "cmq queue " + command + which + formatFlags("rate", v.formValue("rate")), nil
+	which += formatFlags("rate", v.formValue("rate"))
+	if !selects && order.Filter.ID == 0 {
+		which += v.endSelection(&order.Filter, v.config.Clock.Now)
+	}
+	return order, "cmq queue " + command + which, nil
 }
 
 // startJob starts a job that redrives, moves or deletes messages. It first shows a dry run for confirmation.
@@ -183,12 +188,13 @@ func (v *pageRequest) startJob(q *queueHead) error {
 	if order.Delete && order.Filter.ID == 0 && len(filters[0].IDs) == 0 {
 		c.Type = q.Name
 	}
-	if !v.confirming() || v.formValue("confirm") != c.Type {
-		v.dryRun(q, order, filters, c)
-		if c.Why == "" {
-			c.Why = v.jobRefusal(q, *order, filters)
+	for _, name := range []string{order.Source, order.Target} {
+		if other, err := v.queueNamed(name); err == nil {
+			c.actsOn(other.ID)
 		}
 	}
+	v.dryRun(q, order, filters, c)
+	c.Check = func() string { return v.jobRefusal(q, *order, filters) }
 	if !v.confirmed(c) {
 		return nil
 	}
@@ -198,7 +204,7 @@ func (v *pageRequest) startJob(q *queueHead) error {
 	return v.redirectDone("started", "queue/"+q.Name+"/jobs")
 }
 
-// jobRefusal returns why the user may not start the jobs for these filters, or "".
+// jobRefusal returns why the jobs for these filters cannot be started, or "".
 func (v *pageRequest) jobRefusal(q *queueHead, order api.JobSpec, filters []api.Peek) string {
 	for _, filter := range filters {
 		order.Filter = filter
@@ -208,6 +214,11 @@ func (v *pageRequest) jobRefusal(q *queueHead, order api.JobSpec, filters []api.
 		if err != nil {
 			return v.errorText(err)
 		}
+	}
+	ctx, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, searchTimeout)
+	defer cancel()
+	if last, err := v.latestJob(ctx, q.Name); err == nil && (!last.State.Over() || last.Leaving > 0) {
+		return v.errorText(api.ErrJobRunning)
 	}
 	return ""
 }
@@ -249,8 +260,13 @@ func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, filters []api.Pee
 		count = v.t("dry.unknown", v.errorText(err))
 	} else if f.Next != "" {
 		count = v.t("dry.partial", formatNumber(f.Count), formatNumber(f.Searched), q.count())
+	} else {
+		c.selects(int64(f.Count))
 	}
 	c.Says, c.Messages = []string{count, v.t("dry.about")}, firstOf(f.Messages, dryRunSamples)
+	if until := order.Filter.Until; until != 0 {
+		c.Says = append(c.Says, v.t("dry.until", formatTimestamp(time.UnixMilli(until))))
+	}
 	if skipped > 0 && order.Source == "" && err == nil {
 		c.Says = slices.Insert(c.Says, 1, v.t("dry.noSource", formatNumber(skipped)))
 	}
@@ -373,54 +389,4 @@ func (v *pageRequest) jobFilterFlags() string {
 		return v.filterFlags() + " --no-group"
 	}
 	return v.filterFlags() + formatFlags("group", v.formValue("group"))
-}
-
-func (v *pageRequest) rewind(q *queueHead) error {
-	if text := v.formValue("start"); text != "" {
-		return v.rewindToMessage(q, text)
-	}
-	start, err := v.readRewindStart(q.Attributes.Rewind)
-	if err != nil {
-		return err
-	}
-	says := []string{v.t("jobs.rewindSays", formatTimestamp(start.asked), formatNumber(q.Status.Rewindable))}
-	if !v.confirmedRewind(q, "--to "+start.flagValue(), append(says, v.rewindStartNotices(start)...)...) {
-		return nil
-	}
-	return start.use(v.config.Clock.Now, func(to time.Time) error { return v.callRewind(q, &api.Rewind{Time: to}) })
-}
-
-// rewindToMessage rewinds to the message whose position or id is text.
-func (v *pageRequest) rewindToMessage(q *queueHead, text string) error {
-	call, flag := &api.Rewind{At: new(api.Position)}, "--position "
-	if call.At.UnmarshalText([]byte(text)) != nil {
-		id, ok := v.parseLocalID(text)
-		if !ok {
-			return v.localizedError("bad.rewindStart")
-		}
-		call = &api.Rewind{ID: id, Copies: api.CopyUUIDs(text)}
-		flag = "--id "
-	}
-	if !v.confirmedRewind(q, flag+text, v.t("jobs.rewindSaysMessage", text, formatNumber(q.Status.Rewindable))) {
-		return nil
-	}
-	return v.callRewind(q, call)
-}
-
-func (v *pageRequest) confirmedRewind(q *queueHead, flag string, says ...string) bool {
-	return v.confirmed(&confirmation{
-		Title: v.t("jobs.rewind") + ": " + q.Name, Button: v.t("jobs.rewind"),
-		Says: append(says, v.t("jobs.rewindMargin")), Command: "cmq queue rewind " + q.Name + " " + flag,
-	})
-}
-
-func (v *pageRequest) callRewind(q *queueHead, call *api.Rewind) error {
-	reply, err := v.callAndWait(frontend.RewindQueue, q.Name, call)
-	if err != nil {
-		return err
-	}
-	if len(reply.Restored) == 0 {
-		return v.redirectDone("rewound", "queue/"+q.Name)
-	}
-	return v.redirectDone("rewound", "queue/"+q.Name, "restored", fmt.Sprint(reply.Restored[0]))
 }

@@ -83,7 +83,7 @@ func (v *pageRequest) saveDraft() string {
 	if v.lostSecrets {
 		d.Sealed = v.ownFields
 	}
-	d.HadFile = v.r.MultipartForm != nil && len(v.r.MultipartForm.File) > 0
+	d.HadFile = (v.r.MultipartForm != nil && len(v.r.MultipartForm.File) > 0) || v.r.PostForm.Has("keptFile")
 	var encoded bytes.Buffer
 	_ = gob.NewEncoder(&encoded).Encode(d) // encoding this type in memory cannot fail
 	token := rand.Text()

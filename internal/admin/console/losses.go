@@ -2,6 +2,8 @@ package console
 
 import (
 	"context"
+	"net/url"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -11,11 +13,11 @@ import (
 
 // queueLosses describes the messages that a shorter retention or rewind window deletes at once, or may delete because
 // they cannot be checked.
-func (v *pageRequest) queueLosses(q *queueHead, s *api.QueueSettings) (losses []string) {
+func (v *pageRequest) queueLosses(q *queueHead, s *api.QueueSettings) (losses []loss) {
 	retention, shorter := retentionAfter(q.Attributes.MsgRetention, s.MsgRetentionSeconds)
 	window, shorterWindow := retentionAfter(q.Attributes.Rewind, s.RewindSeconds)
 	if (shorter || shorterWindow) && q.Status.Partial {
-		return []string{v.t("loss.unknown", q.Name)}
+		return []loss{v.unknownLoss(q.Name)}
 	}
 	ctx, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
 	defer cancel()
@@ -31,7 +33,7 @@ func (v *pageRequest) queueLosses(q *queueHead, s *api.QueueSettings) (losses []
 }
 
 // topicLosses is queueLosses for a topic's rewind window, and the waiting and failed messages of its subscriptions.
-func (v *pageRequest) topicLosses(t *topicHead, s *api.TopicSettings) []string {
+func (v *pageRequest) topicLosses(t *topicHead, s *api.TopicSettings) []loss {
 	ctx, cancel := clock.WithTimeout(v.r.Context(), v.config.Clock, expiry.SearchTime)
 	defer cancel()
 	losses := v.lossOfHistory(ctx, t, s)
@@ -41,14 +43,14 @@ func (v *pageRequest) topicLosses(t *topicHead, s *api.TopicSettings) []string {
 	}
 	list, err := v.subscriptions(t)
 	if err != nil {
-		return append(losses, v.t("loss.unknown", t.Name))
+		return append(losses, v.unknownLoss(t.Name))
 	}
 	for _, one := range list {
 		name := t.Name + "/" + one.Name
 		label := subscriptionLabel(name, one.Destination())
 		row, err := v.subscriptionNamed(t, one.Name)
 		if err != nil {
-			losses = append(losses, v.t("loss.unknown", label))
+			losses = append(losses, v.unknownLoss(label))
 			continue
 		}
 		b := v.subscriptionBacklog(name, row.stored())
@@ -58,26 +60,94 @@ func (v *pageRequest) topicLosses(t *topicHead, s *api.TopicSettings) []string {
 	return losses
 }
 
-func (v *pageRequest) lossOfHistory(ctx context.Context, t *topicHead, s *api.TopicSettings) []string {
+func (v *pageRequest) lossOfHistory(ctx context.Context, t *topicHead, s *api.TopicSettings) []loss {
 	window, shorter := retentionAfter(t.Rewind, s.RewindSeconds)
 	if !shorter {
 		return nil
 	}
 	status := v.windowStatus(t)
 	if status == nil {
-		return []string{v.t("loss.unknown", t.Name)}
+		return []loss{v.unknownLoss(t.Name)}
 	}
 	b := v.subscriptionBacklog(t.Name+"/"+frontend.HistoryName, status.Messages)
 	losses := v.lossText("loss.window", t.Name, b, b.Loss(ctx, v.config.Clock.Now(), window))
-	for i := range losses {
-		losses[i] += " " + v.t("window.shorter")
+	if len(losses) == 0 {
+		return nil
+	}
+	return append(losses, v.replayLosses(t)...)
+}
+
+func (v *pageRequest) lossText(key, name string, b *expiry.Backlog, lost int64) []loss {
+	if lost == 0 {
+		return nil
+	}
+	return []loss{{key + url.QueryEscape(name), v.t(key, name, formatNumber(b.Messages), formatNumber(lost))}}
+}
+
+func (v *pageRequest) unknownLoss(name string) loss {
+	return loss{"unknown" + url.QueryEscape(name), v.t("loss.unknown", name)}
+}
+
+// replayLosses names the running replays, which miss what leaves the topic's rewind window. If the user may not see
+// them all, it also says so in general.
+func (v *pageRequest) replayLosses(t *topicHead) (losses []loss) {
+	general := loss{"replays", v.t("window.shorter")}
+	if v.Denied("ListSubscriptionByTopic", t.Name) != "" {
+		return []loss{general}
+	}
+	list, err := v.subscriptions(t)
+	complete := err == nil
+	for _, s := range list {
+		var row subscriptionRow
+		if v.Denied("GetSubscriptionAttributes", t.Name+"/"+s.Name) == "" {
+			row, _ = v.subscriptionNamed(t, s.Name) // Known says whether it has succeeded
+		}
+		if !row.Known {
+			complete = false
+		} else if r := row.runningReplay(); r != nil {
+			text := v.t("loss.replay", subscriptionLabel(s.Name, s.Destination()), formatNumber(r.Remaining))
+			losses = append(losses, loss{s.ID.String(), text})
+		}
+	}
+	if !complete {
+		losses = append(losses, general)
 	}
 	return losses
 }
 
-func (v *pageRequest) lossText(key, name string, b *expiry.Backlog, lost int64) []string {
-	if lost == 0 {
-		return nil
+// contentLosses describes what is lost if a queue is cleared or deleted, beside the total that q.count gives.
+func (v *pageRequest) contentLosses(q *queueHead) (losses []loss) {
+	add := func(key string, count int64, values ...any) {
+		if count > 0 {
+			losses = append(losses, loss{key + q.Name, v.t(key, append([]any{formatNumber(count)}, values...)...)})
+		}
 	}
-	return []string{v.t(key, name, formatNumber(b.Messages), formatNumber(lost))}
+	add("end.prepared", q.Status.Prepared, q.Name)
+	add("end.rewindable", q.Status.Rewindable)
+	if q.Hidden {
+		losses = append(losses, loss{"hidden", v.t("end.uncounted")})
+	}
+	return losses
+}
+
+// describeContent says that all messages of a queue are deleted. total is the sentence with their number.
+func (v *pageRequest) describeContent(c *confirmation, q *queueHead, total string) {
+	if q.count() == "0" { // an empty queue that has got messages needs a new question
+		c.Says = append(c.Says, total)
+	} else {
+		c.destroys(loss{"messages" + q.Name, total})
+	}
+	c.destroys(v.contentLosses(q)...)
+}
+
+// feederLosses names the subscriptions that can no longer deliver if a queue is deleted.
+func (v *pageRequest) feederLosses(q *queueHead) (losses []loss) {
+	v.callIfAllowed(frontend.GetQueueAttributes, q.Name, func(_ context.Context, to frontend.Target) {
+		for _, into := range v.config.Backend.SubscriptionsInto(to) {
+			if s := into.Subscription; strings.EqualFold(s.Endpoint, q.Name) {
+				losses = append(losses, loss{s.ID.String(), v.t("end.feeder", into.Topic.Name+"/"+s.Name)})
+			}
+		}
+	})
+	return losses
 }

@@ -182,6 +182,13 @@ func (v *pageRequest) resend(q *queueHead) error {
 		v.redirect(string(link(m.Path()+"/edit", "position", m.Position(), "from", m.SourceID)))
 		return nil
 	}
+	if early := m.State == api.StatePrepared || m.State == api.StateDelayed; early && !v.confirmed(&confirmation{
+		Title: v.t("title.message", m.OwnID()) + " · " + v.t("message.resend"), Button: v.t("message.resend"),
+		Says: []string{v.t("copyOf." + string(m.State))}, Messages: []peekedMessage{*m},
+		Why: v.Denied("SendMessage", q.Name), Command: "cmq send " + q.Name + " BODY",
+	}) {
+		return nil
+	}
 	keys, a := m.Keys(), &q.Attributes
 	deduplicates := a.Dedup.Window > 0 || q.Hidden && keys.DedupID != ""
 	keys.DedupID = ""

@@ -200,7 +200,7 @@ func (v *pageRequest) filter() (look api.Peek, err error) {
 	for name, to := range map[string]*int64{"since": &look.Since, "until": &look.Until} {
 		if text := v.formValue(name); text != "" {
 			at, ok := v.parseTime(text)
-			*to = max(1, at.UnixMilli())
+			*to = max(1, at.Unix()*1000) // whole seconds, as in the commands
 			if !ok {
 				return look, v.localizedError("bad.moment")
 			}
@@ -222,11 +222,24 @@ func (v *pageRequest) filterFlags() string {
 		dead += " --no-error"
 	}
 	flags := dead + formatFlags("id", v.formValue("id"), "search", v.r.FormValue("search"), "json-path", v.jsonFilter(),
-		"header", v.formValue("header"), "since", v.formValue("since"), "until", v.formValue("until"))
+		"header", v.formValue("header"), "since", v.timeFlag("since"), "until", v.timeFlag("until"))
 	if v.unwraps() {
 		flags += " --unwrap"
 	}
 	return flags
+}
+
+// timeFlag returns a time of the filter for a command. The command of a confirmation has no durations, because it must
+// select the same messages later. It also has no end in the future; see endSelection.
+func (v *pageRequest) timeFlag(name string) string {
+	at, valid := v.parseTime(v.formValue(name))
+	switch {
+	case v.Live || !valid:
+		return v.formValue(name)
+	case name == "until" && at.Truncate(time.Second).After(v.reviewTime()):
+		return ""
+	}
+	return formatTimestamp(at.Truncate(time.Second))
 }
 
 // position returns the position at which the scan starts, or nil to start at the head or tail.

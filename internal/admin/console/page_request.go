@@ -36,6 +36,8 @@ type pageRequest struct {
 
 	firing alarmList // cache for Firing
 
+	reviewedAt time.Time // cache for reviewTime
+
 	submission
 	pageFrame
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -98,7 +99,17 @@ func (v *pageRequest) putPolicy(a *accessHead) error {
 
 func (v *pageRequest) deletePolicy(a *accessHead) error {
 	name := v.formValue("policy")
-	if !v.confirmed(v.deletion(name, v.t("dry.forGood"), "cmq policy delete "+shellQuote(name)+a.flag())) {
+	c := v.deletion(name, v.t("dry.forGood"), "cmq policy delete "+shellQuote(name)+a.flag())
+	c.Check = func() string {
+		list, _ := v.policiesOf(a) // the deletion checks this too
+		for _, p := range list {
+			if p.Name == name && !p.Preset && len(p.Users) > 0 {
+				return v.t("policy.inUse", strings.Join(p.Users, ", "))
+			}
+		}
+		return ""
+	}
+	if !v.confirmed(c) {
 		return nil
 	}
 	return changeAccess(v, a, adminapi.ChangePolicy, &adminapi.PolicyChange{Do: "delete", Account: a.Number, Name: name}, "access/policies")

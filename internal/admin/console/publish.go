@@ -45,11 +45,13 @@ func (v *pageRequest) publish(t *topicHead) error {
 		return err
 	}
 	headers = headers.WithKeys(keys)
-	if v.formValue("do") == "preview" { // a preview does not need a valid body
-		return v.preview(t, &publication, headers, body)
-	}
-	if badBody != nil {
+	previews := v.formValue("do") == "preview"
+	_, uploaded, _ := v.uploadOrText()
+	if badBody != nil && (uploaded || !previews) { // a preview needs no text, but its form must carry the file
 		return badBody
+	}
+	if previews {
+		return v.preview(t, &publication, headers, body)
 	}
 	call := &api.Publish{Bodies: [][]byte{body}, Publication: publication}
 	if !headers.IsZero() {

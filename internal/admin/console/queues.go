@@ -120,8 +120,14 @@ func (v *pageRequest) deleteQueues() error {
 		if err != nil {
 			return fmt.Errorf("%s: %s", name, v.errorText(err))
 		}
-		c.Says = append(c.Says, v.t("queues.holds", name, q.count()))
+		c.actsOn(q.ID)
+		v.describeContent(c, q, v.t("queues.holds", name, q.count()))
+		c.destroys(v.feederLosses(q)...)
+		if why := v.CannotDeleteQueue(q.Queue); why != "" && c.Why == "" {
+			c.Why = name + ": " + why
+		}
 	}
+	c.Says = append(c.Says, v.t("end.arrivals"))
 	if !v.confirmed(c) {
 		return nil
 	}

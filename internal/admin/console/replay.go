@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"math"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -48,6 +49,21 @@ func (v *pageRequest) windowCount(t *topicHead) string {
 	return "?"
 }
 
+// windowCountSince is windowCount for the messages that a replay from this time reads, if they can be counted in time.
+func (v *pageRequest) windowCountSince(t *topicHead, from time.Time) string {
+	if v.confirming() || !v.PeeksWindow(t) {
+		return v.windowCount(t)
+	}
+	if from.Nanosecond() != 0 {
+		from = from.Add(-api.RewindMargin)
+	}
+	f, err := v.scan(t.Name+"/"+frontend.HistoryName, api.Peek{Since: from.UnixMilli()}, math.MaxInt, nil)
+	if err != nil || f.Next != "" {
+		return v.windowCount(t)
+	}
+	return formatNumber(f.Count)
+}
+
 // CannotReplay is about starting and cancelling the replay of the subscription t.Sub.
 func (v *pageRequest) CannotReplay(t *topicHead) string {
 	if t.Sub.Protocol == api.ProtocolMail || t.Sub.Protocol == api.ProtocolSMS {
@@ -67,7 +83,10 @@ func (v *pageRequest) rewindSubscription(t *topicHead) error {
 	if refusal := t.CheckReplay(t.Sub.Protocol, from, now); refusal != nil {
 		return refusal
 	}
-	says := []string{v.t("replay.says", formatTimestamp(from), v.windowCount(t))}
+	if t.Sub.runningReplay() != nil {
+		return api.ErrReplayRunning
+	}
+	says := []string{v.t("replay.says", formatTimestamp(from), v.windowCountSince(t, from))}
 	says = append(says, v.rewindStartNotices(start)...)
 	says = append(says, v.t("replay.othersWait"))
 	if t.HistoryLacks(from) {
@@ -103,14 +122,16 @@ func (v *pageRequest) subscribeFrom(
 }
 
 func (v *pageRequest) cancelReplay(t *topicHead) error {
-	running := t.Sub.Push.Status.Replay
-	if running == nil || running.State != api.ReplayRunning {
+	running := t.Sub.runningReplay()
+	if running == nil {
 		return api.ErrNoReplay
 	}
-	return v.changeReplay(t, &confirmation{
+	c := &confirmation{
 		Title: t.subscriptionTitle() + " · " + v.t("replay.cancel"), Button: v.t("replay.cancel"),
 		Says: []string{v.t("replay.cancelSays", formatNumber(running.Remaining))}, Command: t.command("rewind") + " --cancel",
-	}, v.config.Backend.CancelReplay)
+	}
+	c.actsOn(running.Began.UnixMilli())
+	return v.changeReplay(t, c, v.config.Backend.CancelReplay)
 }
 
 func (v *pageRequest) changeReplay(

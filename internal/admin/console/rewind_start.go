@@ -14,8 +14,7 @@ type rewindStart struct {
 	window time.Duration // 0 if the user may not see it
 }
 
-// readRewindStart reads the field "back". A duration counts from the first request, so that the rewind includes all
-// that the confirmation has named, however long the user reads it.
+// readRewindStart reads the field "back".
 func (v *pageRequest) readRewindStart(window time.Duration) (rewindStart, error) {
 	text := v.formValue("back")
 	asked, ok := v.parseTime(text)
@@ -26,13 +25,7 @@ func (v *pageRequest) readRewindStart(window time.Duration) (rewindStart, error)
 	if !relative {
 		return rewindStart{asked: asked, window: window}, nil
 	}
-	start := rewindStart{asked: asked.Truncate(time.Second), back: back, window: window}
-	named, err := time.Parse(time.RFC3339, v.formValue("named"))
-	if err == nil && v.confirming() && start.followsWindow() {
-		start.asked = named
-	}
-	v.r.PostForm.Set("named", start.asked.UTC().Format(time.RFC3339))
-	return start, nil
+	return rewindStart{asked: asked.Truncate(time.Second), back: back, window: window}, nil
 }
 
 // followsWindow reports whether the user has entered a duration that fits into the window.

@@ -85,18 +85,9 @@ func (v *pageRequest) startJobs(queue string, order api.JobSpec, filters []api.P
 }
 
 // awaitJob waits for the end of a job that this request has started. done reports whether the job has reached the state JobDone.
-func (v *pageRequest) awaitJob(ctx context.Context, queue string, id uint64) (status api.JobStatus, done bool) {
-	caller := *v.caller
-	caller.Audit = nil
-	to, denied := v.config.Backend.Authorize(&caller, frontend.StartJob, queue, "")
-	if denied != nil {
-		return status, false
-	}
+func (v *pageRequest) awaitJob(ctx context.Context, queue string, id uint64) (_ api.JobStatus, done bool) {
 	for {
-		reply, err := api.Await(ctx, func(done func(*api.Reply, error)) api.Pending { return v.config.Backend.Start(to, &api.Job{}, done) })
-		if err == nil {
-			status, err = api.ReadPayload[api.JobStatus](reply.Payload)
-		}
+		status, err := v.latestJob(ctx, queue)
 		if err != nil || status.ID != id {
 			return status, false
 		}
@@ -107,4 +98,21 @@ func (v *pageRequest) awaitJob(ctx context.Context, queue string, id uint64) (st
 			return status, false
 		}
 	}
+}
+
+// latestJob returns the status of a queue's newest job, for a user who may start jobs. It is not audited.
+func (v *pageRequest) latestJob(ctx context.Context, queue string) (api.JobStatus, error) {
+	caller := *v.caller
+	caller.Audit = nil
+	to, denied := v.config.Backend.Authorize(&caller, frontend.StartJob, queue, "")
+	if denied != nil {
+		return api.JobStatus{}, denied
+	}
+	reply, err := api.Await(ctx, func(done func(*api.Reply, error)) api.Pending {
+		return v.config.Backend.Start(to, &api.Job{}, done)
+	})
+	if err != nil {
+		return api.JobStatus{}, err
+	}
+	return api.ReadPayload[api.JobStatus](reply.Payload)
 }

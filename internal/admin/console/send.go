@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/rand"
 	"errors"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -137,13 +136,11 @@ func (v *pageRequest) body() ([]byte, error) {
 
 // uploadOrText is like body, but does not validate the result.
 func (v *pageRequest) uploadOrText() (body []byte, uploaded bool, err error) {
-	upload, _, err := v.r.FormFile("file")
-	if err != nil {
-		return []byte(strings.ReplaceAll(v.r.FormValue("body"), "\r\n", "\n")), false, nil
+	file, err := v.chosenFile()
+	if file == nil {
+		return []byte(strings.ReplaceAll(v.r.FormValue("body"), "\r\n", "\n")), false, err
 	}
-	defer upload.Close()
-	body, err = io.ReadAll(upload)
-	return body, true, err
+	return file.Content, true, nil
 }
 
 func (v *pageRequest) checkBody(body []byte) error {

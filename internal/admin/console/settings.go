@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
@@ -138,7 +139,8 @@ func (v *pageRequest) setQueue(q *queueHead) error {
 	} else if d != nil {
 		command += formatFlags("dead-letter", d.Queue, "max-receives", f.value("receives"), "max-ttl", f.value("age"))
 	}
-	f.losses = func() []string { return v.queueLosses(q, &settings) }
+	f.dryRun = func() error { return v.checkQueueChange(q, settings, unbinds) }
+	f.losses = func() []loss { return v.queueLosses(q, &settings) }
 	f.notices = func() (notices []string) {
 		if !f.deletes {
 			notices = v.queueNotices(q, &settings)
@@ -166,11 +168,30 @@ func (v *pageRequest) setQueue(q *queueHead) error {
 	})
 }
 
+// checkQueueChange returns the error with which the settings would be refused. If they come with the removal of the
+// dead-letter queue, the present metadata cannot judge them, and queueChanges has done that.
+func (v *pageRequest) checkQueueChange(q *queueHead, settings api.QueueSettings, unbinds bool) error {
+	dry := v.config.Backend.DryRun()
+	return v.authorizedCall(frontend.SetQueueAttributes, q.Name, func(ctx context.Context, to frontend.Target) error {
+		if _, err := dry.SetQueueAttributes(ctx, to, settings); err != nil || q.Shared {
+			return err
+		}
+		if unbinds {
+			return v.authorizedCall(frontend.UnbindDeadLetterQueue, q.Name, dry.UnbindDeadLetter)
+		}
+		return errorOf(v.config.CheckChange(&meta.SetQueue{Owner: to.Account(), Name: q.Name, Settings: settings}))
+	})
+}
+
 func (v *pageRequest) deleteQueue(q *queueHead) error {
-	if !v.confirmed(&confirmation{
-		Title: v.t("title.delete", q.Name), Button: v.t("end.delete"), Says: []string{v.t("end.all", q.count())},
-		Type: q.Name, Back: "queue/" + q.Name, Why: v.Denied("DeleteQueue", q.Name), Command: "cmq queue delete " + q.Name,
-	}) {
+	c := &confirmation{
+		Title: v.t("title.delete", q.Name), Button: v.t("end.delete"), Type: q.Name, Back: "queue/" + q.Name,
+		Why: v.CannotDeleteQueue(q.Queue), Command: "cmq queue delete " + q.Name,
+	}
+	v.describeContent(c, q, v.t("end.all", q.count()))
+	c.destroys(v.feederLosses(q)...)
+	c.Says = append(c.Says, v.t("end.arrivals"))
+	if !v.confirmed(c) {
 		return nil
 	}
 	if err := v.authorizedCall(frontend.DeleteQueue, q.Name, v.config.Backend.DeleteQueue); err != nil {
@@ -181,14 +202,13 @@ func (v *pageRequest) deleteQueue(q *queueHead) error {
 }
 
 func (v *pageRequest) clearQueue(q *queueHead) error {
-	says := []string{v.t("end.messages", q.count())}
-	if q.Status.Prepared > 0 {
-		says = append(says, v.t("end.prepared", formatNumber(q.Status.Prepared), q.Name))
+	c := &confirmation{
+		Title: v.t("title.clear", q.Name), Button: v.t("end.clear"), Type: q.Name, Back: "queue/" + q.Name,
+		Why: v.Denied("ClearQueue", q.Name), Command: "cmq queue clear " + q.Name,
 	}
-	if !v.confirmed(&confirmation{
-		Title: v.t("title.clear", q.Name), Button: v.t("end.clear"), Says: says,
-		Type: q.Name, Back: "queue/" + q.Name, Why: v.Denied("ClearQueue", q.Name), Command: "cmq queue clear " + q.Name,
-	}) {
+	v.describeContent(c, q, v.t("end.messages", q.count()))
+	c.Says = append(c.Says, v.t("end.arrivals"))
+	if !v.confirmed(c) {
 		return nil
 	}
 	if _, err := v.callAndWait(frontend.ClearQueue, q.Name, &api.Clear{}); err != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
@@ -23,6 +24,14 @@ type subscriptionRow struct {
 // LacksQueue reports whether the subscription's queue does not exist.
 func (r subscriptionRow) LacksQueue() bool {
 	return slices.Contains(r.Problems, api.ProblemQueueMissing)
+}
+
+// runningReplay returns nil if no replay runs.
+func (r subscriptionRow) runningReplay() *api.ReplayStatus {
+	if replay := r.Push.Status.Replay; replay != nil && replay.State == api.ReplayRunning {
+		return replay
+	}
+	return nil
 }
 
 // Unconfirmed returns the catalog key for the state of a subscription that an SNS client has created, or "" if it gets messages.
@@ -274,16 +283,18 @@ func (v *pageRequest) setSubscription(t *topicHead) error {
 	command := "cmq subscription set " + t.Name + " " + s.Name
 	clears := settings.Tags != nil && len(*settings.Tags) == 0 // clearing the tags needs a separate permission
 	if clears {
-		command, settings.Tags, f.field("tags").Flag = "cmq subscription clear-tags "+t.Name+" "+s.Name+"\n"+command, nil, ""
+		settings.Tags = nil
+		f.field("tags").Flag = ""
+		if f.flags() == "" && settings.CA == nil {
+			command = t.command("clear-tags")
+		} else {
+			command = t.command("clear-tags") + "\n" + command
+		}
 	}
 	if settings.CA != nil {
 		command += " --ca-file FILE"
 	}
-	if f.err == nil && !v.confirming() {
-		if err := v.applySubscriptionTo(v.config.Backend.DryRun(), t.Name+"/"+s.Name, settings); err != nil {
-			return err
-		}
-	}
+	f.dryRun = func() error { return v.checkSubscriptionChange(t, settings, clears) }
 	return f.review(subscriptionLabel(s.Name, s.Destination()), command, func() error {
 		err := v.applySubscription(t.Name+"/"+s.Name, settings)
 		if err == nil && clears {
@@ -297,16 +308,50 @@ func (v *pageRequest) setSubscription(t *topicHead) error {
 }
 
 func (v *pageRequest) applySubscription(name string, settings api.SubscriptionSettings) error {
-	return v.applySubscriptionTo(v.config.Backend, name, settings)
-}
-
-func (v *pageRequest) applySubscriptionTo(b *frontend.Backend, name string, settings api.SubscriptionSettings) error {
+	b := v.config.Backend
 	return v.authorizedCall(frontend.SetSubscriptionAttributes, name, func(ctx context.Context, to frontend.Target) error {
 		if err := b.CompleteSubscription(ctx, to, &settings, settings.Table(), v.r.Host); err != nil {
 			return err
 		}
 		return b.SetSubscriptionAttributes(ctx, to, settings)
 	})
+}
+
+// checkSubscriptionChange returns the error with which the settings of t.Sub would be refused.
+func (v *pageRequest) checkSubscriptionChange(t *topicHead, settings api.SubscriptionSettings, clearsTags bool) error {
+	dry, name := v.config.Backend.DryRun(), t.SubscriptionPath()
+	check := func(ctx context.Context, to frontend.Target) error {
+		if err := dry.CompleteSubscription(ctx, to, &settings, settings.Table(), v.r.Host); err != nil {
+			return err
+		}
+		if err := dry.SetSubscriptionAttributes(ctx, to, settings); err != nil || t.Shared {
+			return err
+		}
+		change := &meta.SetSubscription{Owner: to.Account(), Topic: t.Name, Name: t.Sub.Name, Settings: settings}
+		return errorOf(v.config.CheckChange(change))
+	}
+	err := v.authorizedCall(frontend.SetSubscriptionAttributes, name, check)
+	if err == nil && clearsTags {
+		return v.authorizedCall(frontend.ClearSubscriptionFilterTags, name, dry.ClearFilterTags)
+	}
+	return err
+}
+
+// unsubscription returns the confirmation for deleting a subscription.
+func (v *pageRequest) unsubscription(t *topicHead, s subscriptionRow) *confirmation {
+	name := t.Name + "/" + s.Name
+	says := v.t("subscription.sure", s.Endpoint, formatNumber(s.stored()))
+	c := v.deletion(subscriptionLabel(name, s.Destination()), says, "cmq subscription delete "+t.Name+" "+s.Name)
+	c.actsOn(s.ID)
+	if failed := s.Push.Status.FailedMessages; failed > 0 {
+		c.destroys(loss{"failed", v.t("end.failed", formatNumber(failed))})
+	}
+	if replay := s.runningReplay(); replay != nil {
+		c.destroys(loss{"replay", v.t("end.replay", formatNumber(replay.Remaining))})
+	}
+	c.Says = append(c.Says, v.t("end.arrivals"))
+	c.Check = func() string { return v.refusalOf(frontend.Unsubscribe, name, v.config.Backend.DryRun().Unsubscribe) }
+	return c
 }
 
 // changeSubscription handles the buttons in the list of subscriptions.
@@ -326,8 +371,7 @@ func (v *pageRequest) changeSubscription(t *topicHead) error {
 			return v.showTopic(t, &topicPage{Trial: trial})
 		})
 	case "unsubscribe":
-		says := v.t("subscription.sure", s.Endpoint, formatNumber(s.stored()))
-		if !v.confirmed(v.deletion(subscriptionLabel(name, s.Destination()), says, "cmq subscription delete "+t.Name+" "+s.Name)) {
+		if !v.confirmed(v.unsubscription(t, s)) {
 			return nil
 		}
 		err = v.authorizedCall(frontend.Unsubscribe, name, v.config.Backend.Unsubscribe)

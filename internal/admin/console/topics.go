@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
@@ -209,7 +210,8 @@ func (v *pageRequest) setTopic(t *topicHead) error {
 	if err := v.caller.SetRequestTags(table.Find("tags")); err != nil {
 		return err
 	}
-	f.losses = func() []string { return v.topicLosses(t, &settings) }
+	f.dryRun = func() error { return v.checkTopicChange(t, settings) }
+	f.losses = func() []loss { return v.topicLosses(t, &settings) }
 	f.notices = func() []string {
 		undescribed := settings
 		if f.deletes {
@@ -230,12 +232,27 @@ func (v *pageRequest) setTopic(t *topicHead) error {
 	})
 }
 
+// checkTopicChange returns the error with which the settings would be refused.
+func (v *pageRequest) checkTopicChange(t *topicHead, settings api.TopicSettings) error {
+	dry := v.config.Backend.DryRun()
+	return v.authorizedCall(frontend.SetTopicAttributes, t.Name, func(ctx context.Context, to frontend.Target) error {
+		if err := dry.CompleteTopic(to, &settings); err != nil {
+			return err
+		}
+		if err := dry.SetTopicAttributes(ctx, to, settings); err != nil || t.Shared {
+			return err
+		}
+		return errorOf(v.config.CheckChange(&meta.SetTopic{Owner: to.Account(), Name: t.Name, Settings: settings}))
+	})
+}
+
 func (v *pageRequest) deleteTopic(t *topicHead) error {
 	c := v.deletion(t.Name, v.t("topic.deleteAbout"), "cmq topic delete "+t.Name)
 	if t.Rewind > 0 {
-		c.Says = append(c.Says, v.t("window.messages", v.windowCount(t))+" "+v.t("window.deletedWithTopic"))
+		c.destroys(loss{"window", v.t("window.messages", v.windowCount(t)) + " " + v.t("window.deletedWithTopic")})
+		c.Says = append(c.Says, v.t("end.arrivals"))
 	}
-	c.Type, c.Back, c.Why = t.Name, "topic/"+t.Name, v.Denied("DeleteTopic", t.Name)
+	c.Type, c.Back, c.Why = t.Name, "topic/"+t.Name, v.CannotDeleteTopic(t)
 	if !v.confirmed(c) {
 		return nil
 	}

@@ -33,6 +33,23 @@ func (v *pageRequest) transactions(q *queueHead) error {
 	return v.renderPage("transactions", q.Name, data)
 }
 
+// alreadyDecided names the first message that is known to be prepared no longer, or returns "".
+func (v *pageRequest) alreadyDecided(q *queueHead, decisions []api.Decision) string {
+	if v.Denied("ListPreparedMessages", q.Name) != "" {
+		return ""
+	}
+	for _, d := range decisions {
+		reply, err := v.callAndWait(frontend.ListPreparedMessages, q.Name, &api.ListPrepared{Max: 1, After: d.ID - 1})
+		if err != nil {
+			return ""
+		}
+		if len(reply.Prepared) == 0 || reply.Prepared[0].ID != d.ID {
+			return v.t("decide.already", d.ID)
+		}
+	}
+	return ""
+}
+
 // decide commits the selected messages, or rolls them back.
 func (v *pageRequest) decide(q *queueHead) error {
 	ids, commit := v.r.PostForm["id"], v.formValue("do") == "commit"
@@ -51,8 +68,12 @@ func (v *pageRequest) decide(q *queueHead) error {
 	if commit {
 		verb, button, says = "commit", "decide.commit", "decide.commitAbout"
 	}
-	if !v.confirmed(&confirmation{Title: v.t(button), Button: v.t(button), Says: []string{v.t(says, len(ids))}, Harmless: commit,
-		Command: "cmq queue decide " + q.Name + " " + verb + " " + strings.Join(ids, " ")}) {
+	c := &confirmation{
+		Title: v.t(button), Button: v.t(button), Says: []string{v.t(says, len(ids))}, Harmless: commit,
+		Command: "cmq queue decide " + q.Name + " " + verb + " " + strings.Join(ids, " "),
+		Why:     v.Denied("ConfirmTransaction", q.Name), Check: func() string { return v.alreadyDecided(q, decisions) },
+	}
+	if !v.confirmed(c) {
 		return nil
 	}
 	var failed []string

@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 // usersPage lists the users and keys of an account, and the operators' keys.
@@ -63,10 +64,54 @@ func (v *pageRequest) changeUsers(a *accessHead) error {
 		return v.changeKey(a, do)
 	}
 	change := &adminapi.UserChange{Do: do, Account: a.Number, User: v.formValue("user"), Guest: v.formValue("guest"), Grant: v.grant()}
-	if do == "delete" && !v.confirmed(v.deletion(change.User, v.t("user.deleteAbout"), "cmq user delete "+shellQuote(change.User)+a.flag())) {
-		return nil
+	if do == "delete" || do == "disable" || do == "revoke" {
+		c, err := v.userConfirmation(a, change)
+		if err != nil || !v.confirmed(c) {
+			return err
+		}
 	}
 	return changeAccess(v, a, adminapi.ChangeUser, change, "access")
+}
+
+// userConfirmation returns the confirmation for deleting or disabling a user, or for revoking a grant.
+func (v *pageRequest) userConfirmation(a *accessHead, change *adminapi.UserChange) (*confirmation, error) {
+	users, err := v.usersOf(a.Number)
+	i := slices.IndexFunc(users, func(u adminapi.User) bool {
+		return strings.EqualFold(u.Name, change.User) || u.Number == change.User
+	})
+	if i < 0 {
+		return nil, cmp.Or(err, v.errNotFound(change.User))
+	}
+	u, g := users[i], change.Grant
+	c := v.deletion(u.Name, v.t("user.deleteAbout"), "cmq user "+change.Do+" "+shellQuote(u.Name))
+	c.actsOn(u.Number)
+	switch change.Do {
+	case "disable":
+		c.Title, c.Button, c.Says = u.Name, v.t("access.disable"), []string{v.t("user.disableAbout")}
+	case "revoke":
+		c.Title, c.Button, c.Says = u.Name, v.t("access.revoke"), []string{v.t("user.revokeAbout", g.Describe())}
+		c.Command += " " + shellQuote(g.Policy) + formatFlags("queue", g.Queue, "topic", g.Topic)
+	}
+	c.Command += a.flag()
+	if u.Keys > 0 {
+		c.destroys(loss{"keys", v.t("user.keys", u.Keys)})
+	}
+	if u.Number == v.User {
+		c.Says = append(c.Says, v.t("user.own"))
+	}
+	return c, nil
+}
+
+// keyRefusal returns why a key cannot be disabled or deleted, or "". Both fail for the last usable key of a root user.
+func (v *pageRequest) keyRefusal(id string) string {
+	visible, err := adminapi.ListKeys.Call(v.r.Context(), v.admin(), nil)
+	if err != nil {
+		return ""
+	}
+	if !slices.ContainsFunc(visible.Keys, func(k adminapi.Key) bool { return k.ID == id }) {
+		return v.errorText(v.errNotFound(id))
+	}
+	return v.refusalText(errorOf(v.config.CheckChange(&meta.DeleteKey{ID: id})))
 }
 
 func (v *pageRequest) grant() adminapi.Grant {
@@ -137,6 +182,7 @@ func (v *pageRequest) changeKey(a *accessHead, do string) error {
 	if v.isSessionKey(id) {
 		c.Says = append(c.Says, v.t("key.own"))
 	}
+	c.Check = func() string { return v.keyRefusal(id) }
 	if do != "enable" && !v.confirmed(c) {
 		return nil
 	}

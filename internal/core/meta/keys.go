@@ -87,16 +87,23 @@ func (s *State) dropKey(id string) {
 }
 
 func (c *DeleteKey) execute(s *State) Result {
-	key, ok := sortedmap.Get(s.keys, c.ID)
-	if !ok {
-		return Result{Err: api.ErrKeyUnknown}
-	}
-	if s.level >= featureKeyManagement && s.isLastUsableKey(key) {
-		return Result{Err: api.ErrLastKey}
+	if err := c.check(s); err != nil {
+		return Result{Err: err}
 	}
 	s.dropKey(c.ID)
 	s.changedPermissions()
 	return Result{}
+}
+
+func (c *DeleteKey) check(s *State) *api.Error {
+	key, ok := sortedmap.Get(s.keys, c.ID)
+	if !ok {
+		return api.ErrKeyUnknown
+	}
+	if s.level >= featureKeyManagement && s.isLastUsableKey(key) {
+		return api.ErrLastKey
+	}
+	return nil
 }
 
 func (c *EnableKey) execute(s *State) Result {

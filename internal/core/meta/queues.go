@@ -303,18 +303,27 @@ func checkDeadLetterTarget(target *api.Queue, allowChain bool) *api.Error {
 }
 
 func (c *SetQueue) execute(s *State) Result {
-	q := s.find(c.Owner, c.Name)
-	if q == nil {
-		return Result{Err: api.ErrQueueNotExist}
-	}
-	attributes, err := s.applyQueueSettings(q, &c.Settings)
+	q, attributes, err := c.prepare(s)
 	if err != nil {
 		return Result{Err: err}
 	}
-	if err := s.checkKeyedChange(q, &attributes); err != nil {
-		return Result{Err: err}
-	}
 	return Result{Queue: s.update(q, attributes)}
+}
+
+// prepare returns the queue and its new attributes. It changes nothing.
+func (c *SetQueue) prepare(s *State) (*api.Queue, api.QueueAttributes, *api.Error) {
+	q := s.find(c.Owner, c.Name)
+	if q == nil {
+		return nil, api.QueueAttributes{}, api.ErrQueueNotExist
+	}
+	attributes, err := s.applyQueueSettings(q, &c.Settings)
+	if err != nil {
+		return nil, api.QueueAttributes{}, err
+	}
+	if err := s.checkKeyedChange(q, &attributes); err != nil {
+		return nil, api.QueueAttributes{}, err
+	}
+	return q, attributes, nil
 }
 
 func (c *UnbindDeadLetter) execute(s *State) Result {

@@ -196,29 +196,9 @@ func (s *State) deadLetterOf(sub *api.Subscription, settings *api.SubscriptionSe
 }
 
 func (c *SetSubscription) execute(s *State) Result {
-	topic, old, err := s.subscription(c.Owner, c.Topic, c.Name)
+	topic, old, sub, err := c.prepare(s)
 	if err != nil {
 		return Result{Err: err}
-	}
-	if err := c.Settings.If.Check(old); err != nil {
-		return Result{Err: err}
-	}
-	if version := c.Settings.IfVersion; version != nil && *version != old.Version {
-		return Result{Err: api.ErrTopicChanged}
-	}
-	if c.Settings.ReplayFrom != nil {
-		return Result{Err: api.ErrUnsupported("only a new subscription has a time to start from; rewind an existing one")}
-	}
-	sub, err := s.changeSubscription(topic, old, &c.Settings)
-	if err != nil {
-		return Result{Err: err}
-	}
-	if sub.Push.FIFO != old.Push.FIFO {
-		return Result{Err: api.ErrUnsupported("whether a subscription is FIFO is chosen when it is created, and cannot be changed; create a new subscription")}
-	}
-	if old.HasFixedFormat() && sub.Format != old.Format {
-		return Result{Err: api.ErrUnsupported("the SNS protocol (email, email-json or sms) decides the format of this subscription, so the format " +
-			"cannot be changed; create a new subscription with an SNS client")}
 	}
 	if !sameRecipient(old, sub) {
 		s.separateDuplicates(topic, sub)
@@ -226,6 +206,37 @@ func (c *SetSubscription) execute(s *State) Result {
 	s.replaceSubscription(topic, old, sub)
 	s.changed()
 	return Result{Topic: topic, Subscription: sub}
+}
+
+// prepare returns the topic, and the subscription before and after the change. It changes nothing.
+func (c *SetSubscription) prepare(s *State) (*api.Topic, *api.Subscription, *api.Subscription, *api.Error) {
+	topic, old, err := s.subscription(c.Owner, c.Topic, c.Name)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	if err := c.Settings.If.Check(old); err != nil {
+		return nil, nil, nil, err
+	}
+	if version := c.Settings.IfVersion; version != nil && *version != old.Version {
+		return nil, nil, nil, api.ErrTopicChanged
+	}
+	if c.Settings.ReplayFrom != nil {
+		return nil, nil, nil, api.ErrUnsupported("only a new subscription has a time to start from; " +
+			"rewind an existing one")
+	}
+	sub, err := s.changeSubscription(topic, old, &c.Settings)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	if sub.Push.FIFO != old.Push.FIFO {
+		return nil, nil, nil, api.ErrUnsupported("whether a subscription is FIFO is chosen when it is created, " +
+			"and cannot be changed; create a new subscription")
+	}
+	if old.HasFixedFormat() && sub.Format != old.Format {
+		return nil, nil, nil, api.ErrUnsupported("the SNS protocol (email, email-json or sms) decides the format of " +
+			"this subscription, so the format cannot be changed; create a new subscription with an SNS client")
+	}
+	return topic, old, sub, nil
 }
 
 // replaceSubscription stores sub, which is a changed copy of old. If the change concerns the shard, it creates a task to update it.

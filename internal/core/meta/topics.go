@@ -107,15 +107,8 @@ func applyTopicSettings(topic *api.Topic, settings *api.TopicSettings) *api.Erro
 // execute changes a topic. The topic's retention, site policy and delivery policy apply to all its subscriptions, so changing one of
 // them updates their shards.
 func (c *SetTopic) execute(s *State) Result {
-	old := s.findTopic(c.Owner, c.Name)
-	if old == nil {
-		return Result{Err: api.ErrTopicNotExist}
-	}
-	if err := s.checkTopicSettings(&c.Settings); err != nil {
-		return Result{Err: err}
-	}
-	topic := *old
-	if err := applyTopicSettings(&topic, &c.Settings); err != nil {
+	old, topic, err := c.prepare(s)
+	if err != nil {
 		return Result{Err: err}
 	}
 	s.noteWindow(&topic, old)
@@ -131,6 +124,22 @@ func (c *SetTopic) execute(s *State) Result {
 	}
 	s.changed()
 	return Result{Topic: &topic}
+}
+
+// prepare returns the topic before and after the change. It changes nothing.
+func (c *SetTopic) prepare(s *State) (*api.Topic, api.Topic, *api.Error) {
+	old := s.findTopic(c.Owner, c.Name)
+	if old == nil {
+		return nil, api.Topic{}, api.ErrTopicNotExist
+	}
+	if err := s.checkTopicSettings(&c.Settings); err != nil {
+		return nil, api.Topic{}, err
+	}
+	topic := *old
+	if err := applyTopicSettings(&topic, &c.Settings); err != nil {
+		return nil, api.Topic{}, err
+	}
+	return old, topic, nil
 }
 
 // changeSubscriptions gives every subscription of the topic a new version of at least minVersion, and creates tasks to update their
