@@ -121,6 +121,7 @@ func TestFilesOfMessages(t *testing.T) {
 		"the longest":             {"--jsonl", `{"body":"` + strings.Repeat(`\u0078`, largestBody) + `"}`, []string{long}, ""},
 		"longer": {"--jsonl", `{"body":"x` + long + `"}` + "\n{}", nil,
 			"line 1: has more than 1048576 bytes, which is the maximum for --max-size\n     line 2: has no msgBody"},
+		"carriage returns": {"--jsonl", "{\"body\":\"a\"}\r{\"body\":\"b\"}\r", nil, "lines end with carriage returns"},
 		"an array": {"--jsonl", "[\n{\"body\":\"x\"}\n]", nil,
 			"line 1: is not a JSON object; each line must be one object. Convert a JSON array with: jq -c '.[]' FILE"},
 		"objects of many lines":   {"--jsonl", "{\n\"body\":\"x\"\n}", nil, "indented objects with: jq -c . FILE"},

@@ -43,6 +43,9 @@ func (o *jsonLinesSource) parse(r *inputMessage, text []byte) error {
 		return err
 	}
 	if !json.Valid(text) || text[0] != '{' {
+		if bytes.Contains(text, []byte("\r{")) {
+			return errCarriageReturns
+		}
 		err := json.Unmarshal(text, new(any)) // only to obtain the syntax error
 		if err == nil || text[0] != '{' || errors.As(err, new(*json.SyntaxError)) && text[len(text)-1] != '}' {
 			return errors.New(`is not a JSON object; each line must be one object. Convert a JSON array with: jq -c '.[]' FILE, ` +
