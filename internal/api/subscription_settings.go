@@ -269,7 +269,8 @@ func filterSettings(s *SubscriptionSettings, p *Subscription) SettingTable {
 		{
 			Name: "queueDelay", Flag: "queue-delay", Type: SwitchSetting, Given: &s.QueueDelay, Value: &p.Push.QueueDelay,
 			Confirmed: true,
-			Usage:     "give messages the delay of the subscribed queue; the formats sns and sns-raw always do that",
+			Usage: "give messages the delay of the subscribed queue; on in a new subscription, " +
+				"and always with the formats sns and sns-raw",
 		},
 	}
 }

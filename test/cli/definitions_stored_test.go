@@ -90,14 +90,14 @@ func TestStoredValuesWithoutEffectAreNotExported(t *testing.T) {
 	defer old.Close()
 	_, exported, notes := call(t, old.URL, "", "export")
 	require.NotRegexp(t, "paid|rate: 5|concurrency:", exported)
-	require.Contains(t, notes, "# not exported: subscription t a: its key has no effect")
+	require.Contains(t, notes, "# not exported: the key of subscription t/a; it has no effect")
 	require.Empty(t, mustRun(t, old.URL, "diff", "-f", fileWith(t, exported)))
 	mustRun(t, newHTTPServer(t), "apply", "-f", fileWith(t, exported))
 
 	const subscription = "topics: {t: {subscriptions: {a: {queue: q, rate: 5, key: %s}}}}"
 	require.Empty(t, mustRun(t, old.URL, "diff", "-f", fileWith(t, fmt.Sprintf(subscription, "paid"))))
 	mustRun(t, old.URL, "apply", "-f", fileWith(t, fmt.Sprintf(subscription, "[]")))
-	require.NotContains(t, stderrOf(t, old.URL, "export"), "not exported: subscription")
+	require.NotContains(t, stderrOf(t, old.URL, "export"), "not exported: the")
 }
 
 // An export has such a name if an SQS client has created the queue.

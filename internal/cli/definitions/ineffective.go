@@ -61,8 +61,8 @@ func (all *Set) IgnoredFilters() (texts []string) {
 		for _, d := range sortedByName(t.subscriptions) {
 			for _, v := range d.ineffective(t) {
 				if v.Flag == "tag" || v.Flag == "key" {
-					texts = append(texts, fmt.Sprintf("subscription %s %s: its %s has no effect, because %s",
-						t.name, d.name, v.Flag, v.Cause))
+					texts = append(texts, fmt.Sprintf("the %s of subscription %s/%s; it has no effect, because %s",
+						v.Flag, t.name, d.name, v.Cause))
 				}
 			}
 		}
