@@ -330,7 +330,8 @@ func appendAddedSettings(t SettingTable, s *QueueSettings, a *QueueAttributes, l
 		{
 			Name: "dedupIdOptional", Flag: "dedup-id-optional", Type: SwitchSetting, Given: &s.DedupIDOptional, Value: &a.DedupIDOptional,
 			Section: GroupSection, Confirmed: true,
-			Usage: "let SQS clients omit the deduplication id in a FIFO queue with --dedup-window; it is turned on with the default window",
+			Usage: "let SQS clients omit the deduplication id in a FIFO queue with --dedup-window; " +
+				"it is turned on with the default window",
 		},
 		{
 			Name: "paused", Flag: "paused", Type: SwitchSetting, Given: &s.Paused, Value: &a.Paused, Confirmed: true,

@@ -139,8 +139,8 @@ func (b *Backend) CheckRepeatedSettings(
 	}
 	isNew := endpoint == table.Find("newEndpoint").GivenText()
 	if endpoint != "" && !isNew && !b.isEndpointOf(&t, stored, endpoint) {
-		return api.ErrUnsupported("endpoint differs from that of the subscription; to change a URL, give newEndpoint, " +
-			"and otherwise create a new subscription")
+		return api.ErrUnsupported("endpoint differs from that of the subscription; to change a URL, give " +
+			"newEndpoint, and otherwise create a new subscription")
 	}
 	current := api.SubscriptionTable(new(api.SubscriptionSettings), stored, new(api.Limits))
 	for _, row := range fixed {

@@ -19,7 +19,9 @@ func ineffectiveSettings(table *meta.Table) (out adminapi.IneffectiveSettings) {
 			}
 			out.Count++
 			if len(out.First) < maxIneffective {
-				place.Flag, place.Cause, place.Reset = v.Flag, v.Cause.Text, v.Reset
+				place.Flag = v.Flag
+				place.Cause = v.Cause.Text
+				place.Reset = v.Reset
 				out.First = append(out.First, place)
 			}
 		}

@@ -204,7 +204,9 @@ func (sd *Sender) seedFailed(s *stream, u *seed.Unreadable) {
 func (sd *Sender) packSeed(s *stream, h *replicationRequest) {
 	z := s.seeding
 	p, sent := sd.addBatch(s, h, command.PurposeSeed)
-	p.Position, p.Seed, p.First = z.mark, z.token, z.next
+	p.Position = z.mark
+	p.Seed = z.token
+	p.First = z.next
 	sent.hasMessages = z.ready.Slots > 0
 	s.maxSent = max(s.maxSent, z.mark.Number)
 	for _, batch := range z.ready.Batches {

@@ -31,7 +31,7 @@ type conn struct {
 	countedAs netip.Addr // its address in connTracker; a PROXY header changes the remote address later
 
 	// Only the reader uses these.
-	caller        *frontend.Caller // nil unless logged in. Requests keep the pointer, so the Caller is replaced and never modified
+	caller        *frontend.Caller // nil unless logged in; replaced and never modified, because requests keep it
 	failedLogins  int              // since the last successful login
 	account       string           // the account whose connection quota it uses; empty if none
 	memory        *frontend.Sender // for the copies of requests; see chargeTo

@@ -370,7 +370,10 @@ func (c *Conn) grow(want int, exact bool) error {
 	have := copy(*buf, c.buf[c.pos:c.end])
 	c.reserved = nil // the new buffer takes it over
 	c.releaseBuffer()
-	c.larger, c.buf, c.end, c.reserved = buf, *buf, have, reserved
+	c.larger = buf
+	c.buf = *buf
+	c.end = have
+	c.reserved = reserved
 	return nil
 }
 
@@ -409,7 +412,10 @@ func (c *Conn) switchBuffer() bool {
 	}
 	buf := getBuffer(size)
 	c.end = copy(*buf, c.buf[c.pos:c.end])
-	c.small, c.larger, c.buf, c.pos = nil, buf, *buf, 0
+	c.small = nil
+	c.larger = buf
+	c.buf = *buf
+	c.pos = 0
 	return true
 }
 

@@ -143,7 +143,7 @@ var withoutDifference = map[string]string{
 	"topic sitePolicy":         elsewhere,
 	"queue tags":               elsewhere,                    // TestDenialByTheTagOfAQueue
 	"topic tags":               elsewhere,                    // TestConditionsOnTheTagsOfARequest
-	"queue shards":             elsewhere,                    // TestJobOfSeveralShards
+	"queue shards":             elsewhere,                    // TestShardsTakeTurns
 	"queue firstQueryInterval": elsewhere + " transactional", // TestUndecidedMessages
 	"queue maxQueryCount":      elsewhere + " transactional",
 	// TestWithFixedPacingOnlyAnOpenCircuitHoldsBackOtherMessages

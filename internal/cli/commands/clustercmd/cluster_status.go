@@ -73,7 +73,8 @@ type setStatus struct {
 func clusterStatusCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "show the whole cluster: nodes, data, disks, what is wrong and what to do", Args: cmdline.ExactArgs(),
-		Long: "Shows for each node its state, how many replica sets it leads, how many replicas it holds, and its free disk space.\n" +
+		Long: "Shows for each node its state, how many replica sets it leads, how many replicas it holds, " +
+			"and its free disk space.\n" +
 			"Then it shows replica moves, active alarms, problems, and what to do. A replica set is a\n" +
 			"Raft group that stores a part of the cluster's queues and topics.\n\n" +
 			noticesHelp + "\n\n" +
@@ -206,7 +207,8 @@ func (s *nodeStatus) row() []string {
 	if s.Waits != "" {
 		state = "not ready"
 	}
-	return []string{fmt.Sprint(s.Node), state, s.Zone, s.Version, fmt.Sprint(s.Leads), fmt.Sprint(s.Replicas), s.freeSpaceText()}
+	return []string{fmt.Sprint(s.Node), state, s.Zone, s.Version, fmt.Sprint(s.Leads), fmt.Sprint(s.Replicas),
+		s.freeSpaceText()}
 }
 
 // storageKeysText lists the keys that a node needs, and what it has left to convert.

@@ -28,7 +28,8 @@ type doctorOptions struct {
 }
 
 // noticesHelp is part of the help of cmq doctor and cmq cluster status.
-const noticesHelp = "Notices report missing protections in a working cluster: an upgrade that is not finalized, or a majority of a replica set in\n" +
+const noticesHelp = "Notices report missing protections in a working cluster: an upgrade that is not finalized, " +
+	"or a majority of a replica set in\n" +
 	"one zone. With -o json, notices are in the field \"unprotected\"."
 
 // Doctor builds cmq doctor.
