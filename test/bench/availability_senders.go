@@ -36,13 +36,10 @@ type sender struct {
 
 // startSenders returns the senders that it has started, also with an error.
 func startSenders(c *cluster, awsProgram, balancerAddr string) (started []*sender, err error) {
-	repeat := []client.Option{client.WithRepeatUnknown()}
 	for i, s := range []*sender{
 		{name: "Send without retries", mayFail: true, sdkOptions: []client.Option{client.WithRetries(0)}},
-		{name: "Send", mayFail: true},
-		{name: "Publish", toTopic: true, mayFail: true},
-		{name: "Send with WithRepeatUnknown", mayDuplicate: true, sdkOptions: repeat},
-		{name: "Publish with WithRepeatUnknown", toTopic: true, mayDuplicate: true, sdkOptions: repeat},
+		{name: "Send"},
+		{name: "Publish", toTopic: true},
 		{name: "Producer with Once", once: true},
 		{name: "AWS SDK, SQS, its defaults", aws: true, mayFail: true, mayDuplicate: true},
 		{name: "AWS SDK, SQS, the guide's settings", aws: true, mayDuplicate: true},
