@@ -14,7 +14,7 @@
 // When Send returns nil, the message is on the disks of a majority. If a node fails meanwhile, the Client repeats the
 // request, and cmq stores the message once. After an error, [OutcomeOf] says whether the message may be stored.
 //
-// [Topic.Publish] is the same for a topic. For thousands of messages per second, a [Producer] forms batches.
+// [Topic.Publish] does the same for a topic. To send thousands of messages per second, use a batching [Producer].
 //
 // # Consuming
 //
@@ -31,7 +31,7 @@
 //
 // When the service rejects a request, the error is an [*Error]; compare it to the Err values with errors.Is. When no
 // response arrives, it is a [*TransportError]. [Temporary] says whether a retry may succeed. The Client retries a
-// request by itself only if that is safe: the request was not executed, a repeat changes nothing more, or the service
+// request by itself only if that is safe: the request was not executed, it is idempotent, or the service
 // can recognize the repeat. Features that are marked as "an extension of cmq" are not part of the published CMQ API;
 // see [Unsupported].
 //
