@@ -48,7 +48,8 @@
 //	full-site-killed   0.9.0  two sites after a forced failover to a full one, which has released fork messages
 //	defaults-killed    only 0.9.0: paused backlogs, failed messages, subscriptions with settings that have no effect,
 //	                          and objects that depend on that release's defaults
-//	level10-killed     0.10.0 recorded pauses and failures, and retries that fair share ignores
+//	level10-killed     0.10.0 recorded pauses and failures, retries that fair share ignores, skipped groups, resends,
+//	                          timed sessions, deduplication ids of topics and remembered decisions
 //
 // Before a release, each gate of its level that changes stored data needs a scene. Then make freeze runs this command,
 // which builds the release from its commit with the Go version of its go.mod, writes testdata/RELEASE, and opens all

@@ -17,6 +17,11 @@ func (m *maker) level10() {
 		f.failedMessages() // its shard records the times of the failures
 		f.waitingRetries()
 		f.replayThatSkipsAGroup()
+		f.repairedEndpoint()
+		f.timedSessionsOfQueue()
+		f.timedSessionsOfTopic()
+		f.topicDeduplication()
+		f.rememberedDecisions()
 	})
 	m.killSingleServer(f)
 }
@@ -80,4 +85,46 @@ func (f *features) replayThatSkipsAGroup() {
 	resume.Only = "code"
 	f.use(resume, "0")
 	f.useReceive(queue, newInQueue, "stays")
+}
+
+// repairedEndpoint leaves a subscription with an endpoint's error response in its traces, a retry that a redrive has
+// made due, and a resent message. A subscription to a queue has got that message again too.
+func (f *features) repairedEndpoint() {
+	topic, _ := f.topicWithWindow("repaired")
+	handle := f.c.Topic(topic)
+	id, err := handle.Subscribe(f.ctx, "copy", client.Subscription{
+		Protocol: client.ToHTTP, Endpoint: "http://127.0.0.1:9/", Push: client.PushSettings{Agent: new(topic)},
+	})
+	f.ok(err)
+	queue := f.createQueue("resent", client.Settings{})
+	f.subscribe(topic, "inbox", client.Subscription{Protocol: client.ToQueue, Endpoint: queue})
+	receive := agentReceive(topic, id)
+	attempt := func(text string) (messageID, receiptHandle string) {
+		messageID = f.publish(topic, text, client.PublishOptions{})
+		var received struct {
+			MsgInfoList []struct{ ReceiptHandle string }
+		}
+		f.ok(f.c.Call(f.ctx, receive.Action, receive.Params, &received))
+		return messageID, received.MsgInfoList[0].ReceiptHandle
+	}
+
+	agent := f.c.Agent(topic)
+	resent, lock := attempt("is resent")
+	f.ok(agent.Finish(f.ctx, id, lock, &client.PushResult{Delivered: true, Answer: "200"}))
+	hurried, lock := attempt("is hurried")
+	f.ok(agent.RecordResponse(f.ctx, id, lock, "the database is down"))
+	f.ok(agent.Retry(f.ctx, id, lock, soon, &client.PushResult{Answer: "status 500"}))
+	redrive := subscriptionQuery("SetSubscriptionMessageState", topic, "failedMessages", "change", "state", "ready")
+	f.awaitOnly(redrive, `"hurriedMsgCount":1`)
+	f.ok(handle.Resend(f.ctx, "copy", resent))
+	f.ok(handle.Resend(f.ctx, "inbox", resent))
+	f.awaitActive(queue, 3)
+
+	deliveries := subscriptionQuery("ListSubscriptionDelivery", topic)
+	deliveries.NotInBackup = true
+	f.add(deliveries, resent, hurried, "status 500", "the database is down")
+	f.add(queueQuery("PeekMessage", queue), resent, hurried)
+	receive = receive.ignoring("receiptHandle", "firstDequeueTimeMs", "nextVisibleTimeMs")
+	f.use(receive, hurried)
+	f.use(receive, resent)
 }
