@@ -35,4 +35,6 @@ func TestJSONFormats(t *testing.T) {
 	} {
 		golden.JSON(t, format, api.Level2, pointer)
 	}
+	golden.JSON(t, "trace request to another node", api.FeatureDeliveryTools, new(api.ReadTrace))
+	golden.JSON(t, "push attempts from another node", api.FeatureDeliveryTools, new(api.AttemptList))
 }

@@ -177,6 +177,17 @@ func TestBytesOfDeliveryTools(t *testing.T) {
 	golden.Bytes(t, "batch with a resend and hurried retries", version+level, batch)
 }
 
+func TestBytesOfTimedSessions(t *testing.T) {
+	const level = api.SetLevel(api.FeatureTimedSessions)
+	session := api.Session{ID: 2, Epoch: 3, Number: 5, Acked: 4, Time: 6}
+	bodies := [][]byte{[]byte("a"), []byte("b")}
+	batch := encodeAt(level,
+		Op{Shard: 1, Call: &api.Send{Bodies: bodies, Session: session}},
+		Op{Shard: 1, Call: &api.Send{Bodies: bodies, Session: session, Joined: true, Numbers: []uint64{7, 8}}},
+		Op{Shard: 9, Call: &api.Publish{Bodies: bodies, Session: session}})
+	golden.Bytes(t, "batch with timed sessions", version+level, batch)
+}
+
 // encodeSharedStage returns a batch with a StageShared of three messages.
 func encodeSharedStage(runs ...SharedRun) []byte {
 	b := NewBuilder()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/test/golden"
 )
 
 const someMillis = 1_800_000_000_000
@@ -31,6 +32,15 @@ func restoredFromSnapshot(t *testing.T, s *Shard) *Shard {
 	require.Equal(t, data, restored.AppendSnapshot(nil))
 	require.Equal(t, s.Numbers(), restored.Numbers())
 	return restored
+}
+
+func TestBytesOfTimedSessions(t *testing.T) {
+	s := newSessionShard()
+	storeNew(t, s, api.Session{ID: 2, Epoch: s.OpenSession(2), Number: 1}, Sent{Index: 3, N: 1})
+	storeNew(t, s, api.Session{ID: 4, Number: 6, Acked: 5, Time: someMillis}, Sent{Set: 7, Index: 8, Slot: 9, N: 10})
+	storeNew(t, s, api.Session{ID: 11, Number: 1, Time: someMillis + 12}, Sent{Index: 13, N: 2, Unmatched: "\x02"})
+	snapshot := restoredFromSnapshot(t, s).AppendSnapshot(nil)
+	golden.Bytes(t, "shard with timed sessions", api.FeatureTimedSessions, snapshot)
 }
 
 func TestShortJobsAreNeverRefusedAndKeepTheTableBounded(t *testing.T) {
