@@ -4,6 +4,7 @@ package upgrade
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -60,6 +61,17 @@ func readScripts(t *testing.T) map[string][]step {
 	return scripts
 }
 
+// releasedSurface returns a list of test/surface as it was in the last release.
+func releasedSurface(t *testing.T, file string) string {
+	changelog, err := os.ReadFile("../../CHANGELOG.md")
+	require.NoError(t, err)
+	commit := regexp.MustCompile(`(?m)^This release is commit (\w+)`).FindStringSubmatch(string(changelog))
+	require.NotNil(t, commit, "the changelog names no release's commit")
+	list, err := exec.CommandContext(t.Context(), "git", "show", commit[1]+":test/surface/"+file).CombinedOutput()
+	require.NoError(t, err, "%sIn a shallow clone, run: git fetch --unshallow", list)
+	return string(list)
+}
+
 func TestComparedScriptsHaveEveryReleasedAction(t *testing.T) {
 	used := make(map[string]bool)
 	for _, steps := range readScripts(t) {
@@ -70,10 +82,7 @@ func TestComparedScriptsHaveEveryReleasedAction(t *testing.T) {
 	for _, list := range []struct{ kind, file, action string }{
 		{"sqs", "aws.txt", `^SQS (\w+)$`}, {"sns", "aws.txt", `^SNS (\w+)$`}, {"api", "http.txt", `^([A-Z]\w+) (?:takes|gives) `},
 	} {
-		text, err := os.ReadFile(filepath.Join("../surface", list.file))
-		require.NoError(t, err)
-		released, _, _ := strings.Cut(string(text), "## Unreleased")
-		actions := regexp.MustCompile("(?m)"+list.action).FindAllStringSubmatch(released, -1)
+		actions := regexp.MustCompile("(?m)"+list.action).FindAllStringSubmatch(releasedSurface(t, list.file), -1)
 		require.NotEmpty(t, actions)
 		for _, found := range actions {
 			action := list.kind + " " + found[1]
