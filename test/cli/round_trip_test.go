@@ -68,7 +68,7 @@ func (d messageDrawer) content(t *testing.T, number int) (c api.Content) {
 		"Body":  []byte(fmt.Sprint(number, ":", d.line(), d.oneOf("", " ", "\r\n", "\x00", "\xff\xfe"))),
 		"Typed": d.attributes(), "TraceHeader": d.line(), "Subject": d.line(), "Structure": api.JSONStructure,
 		"GroupID": d.text("g", `"`, ",", "="), "DedupID": fmt.Sprint(number, d.text("d", `\`, ",")), "Priority": api.Priority(d.IntN(api.Priorities)),
-		"Sender": "", "Sequence": uint64(0), "Copy": "", // only the service sets them
+		"Sender": "", "Sequence": uint64(0), "Copy": "", "DedupScope": "", // only the service sets them
 	}
 	for _, field := range reflect.VisibleFields(reflect.TypeOf(c)) {
 		if field.Anonymous {
@@ -175,6 +175,8 @@ func checkRoundTrips(t *testing.T, d messageDrawer) {
 	}
 	n.run("topic", "create", "topic")
 	n.run("subscription", "create", "topic", "all", "--queue", "subscribed")
+	n.run("queue", "create", "windowless")
+	n.run("subscription", "create", "topic", "windowless", "--queue", "windowless")
 	var want []api.Content
 	for i := range 32 {
 		want = append(want, d.content(t, i))
@@ -190,9 +192,9 @@ func checkRoundTrips(t *testing.T, d messageDrawer) {
 	n.pipe(n.run("backup", "messages", dir, "flags"), "send", "backup", "--jsonl")
 	n.pipe(n.exportedByReconcile(stored(t, dir, "flags")), "send", "reconcile", "--jsonl")
 
-	// A standard topic has no deduplication ids, and a subscription unpacks a structured body.
-	var published []api.Content
-	var lines, received string
+	// A subscription unpacks a structured body, and passes a deduplication id only to a queue with a window.
+	var published, withoutIDs []api.Content
+	var lines string
 	for line := range strings.Lines(peeked) {
 		if !strings.Contains(line, "MessageStructure") {
 			lines += line
@@ -200,13 +202,17 @@ func checkRoundTrips(t *testing.T, d messageDrawer) {
 	}
 	for _, c := range want {
 		if c.Structure == "" {
-			c.DedupID = ""
 			published = append(published, c)
+			c.DedupID = ""
+			withoutIDs = append(withoutIDs, c)
 		}
 	}
 	n.pipe(lines, "topic", "publish", "topic", "--jsonl")
-	for strings.Count(received, "\n") < len(published) {
-		received += n.run("receive", "subscribed", "--limit", "99", "--wait", "30s", "-o", "json")
+	for _, queue := range []string{"subscribed", "windowless"} {
+		var received string
+		for strings.Count(received, "\n") < len(published) {
+			received += n.run("receive", queue, "--limit", "99", "--wait", "30s", "-o", "json")
+		}
 	}
 
 	n.run("backup", "create", dir)
@@ -222,4 +228,5 @@ func checkRoundTrips(t *testing.T, d messageDrawer) {
 		check(queue, want)
 	}
 	check("subscribed", published)
+	check("windowless", withoutIDs)
 }

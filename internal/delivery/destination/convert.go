@@ -79,12 +79,17 @@ func (c *converter) raw(m *api.Message) (transfer.Converted, error) {
 	if typed > maxRawAttributes && c.sub.Format == api.FormatSNSRaw && m.Attributes.Unpack().Sender != "" {
 		out.Refusal = fmt.Errorf("the message has %d attributes; raw delivery to a queue allows %d", typed, maxRawAttributes)
 	}
-	dropsKeys := c.dropKeys || (c.dropID && m.Attributes.HasDedupID())
-	if !structured && !dropsKeys && (!c.ownID || isCopy) {
+	dropsID := c.dropID && m.Attributes.HasDedupID()
+	if !structured && !c.dropKeys && (!c.ownID || isCopy) {
+		if dropsID { // the rest must arrive as in a message that has no id
+			keys := m.Attributes.Keys()
+			out.Attributes = m.Attributes.WithKeys(api.MessageKeys{GroupID: keys.GroupID, Priority: keys.Priority})
+			out.Changed = true
+		}
 		return out, nil
 	}
 	out.Body, out.Attributes, out.Changed = notification.Text(c.sub, m), c.forQueue(m.Attributes.Unpack()), true
-	out.Size, out.Marked = len(out.Body), !structured && !dropsKeys
+	out.Size, out.Marked = len(out.Body), !structured && !c.dropKeys && !dropsID
 	return out, nil
 }
 
