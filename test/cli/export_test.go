@@ -52,6 +52,23 @@ topics: {t: {subscriptions: {copy: {queue: q, queue-delay: false}, hook: {http: 
 	requireFailure(t, url, `"rewinds", which is no setting`, "diff", "-f", misspelt)
 }
 
+// A window that was never set differs from every value, also from 0s and from the 5 minutes that apply without one.
+func TestDiffSeesTheFirstDedupWindowOfATopic(t *testing.T) {
+	t.Parallel()
+	n := memoryNode{cmqtest.Start(t), t}
+	for _, window := range []string{"0s", "5m"} {
+		n.Reset()
+		n.run("topic", "create", "t")
+		exported := fileWith(t, n.run("export"))
+		n.run("topic", "set", "t", "--dedup-window", window)
+		n.run("apply", "-f", exported)
+		code, out, _ := n.try("", "diff", "-f", exported)
+		require.Equal(t, exit.Differs, code)
+		require.Equal(t, "keep topic t: dedup-window "+window+"\n", out)
+		require.Empty(t, n.run("diff", "-f", fileWith(t, n.run("export"))))
+	}
+}
+
 // changesOfSettings has the arguments of a flag where a switch or the default of its type does not do. Secrets and
 // pauses have none, and neither has aws-rules, which is not stored.
 var changesOfSettings = map[string]string{

@@ -94,7 +94,7 @@ func (t *topicDefinition) exported() []settings.Item {
 		isOfFIFO := s.Row.Section == api.GroupSection && !s.Row.Fixed && s.Key != "dedup-window"
 		return isOfFIFO && !settings.DerefOrZero(t.settings.FIFO)
 	})
-	return withUnset(list, nil, "")
+	return withUnset(list, nil, "", neverSet(settings.TopicTable(), list)...)
 }
 
 // exported returns the settings for a file. It omits those that no change can give an effect, because the topic's

@@ -13,16 +13,28 @@ import (
 )
 
 // unsetKey lists settings that are compared, but never applied: a value in the cluster is a difference, and stays. An
-// export lists those of removingValues that are empty, and those whose values have no effect.
+// export lists those of removingValues that are empty, those whose values have no effect, and those of neverSet.
 const unsetKey = "unset"
 
 // removingValues has the empty value of each setting that an export must not apply, because that would delete the
 // messages, credentials or permissions that were added since.
 var removingValues = map[string]string{"rewind": "0s", "push-headers": "{}", "tags": "{}", "aws-attributes": "{}"}
 
-// withUnset moves the settings for unsetKey from the list into one item. keep names an exception to removingValues.
-func withUnset(list []settings.Item, ineffective []api.Ineffective, keep string) []settings.Item {
-	var keys []string
+// neverSet returns the keys of the settings that the list omits because they were never given, which no value can
+// express. See api.Setting.IsSet.
+func neverSet(table api.SettingTable, list []settings.Item) (keys []string) {
+	for _, row := range table {
+		key := settings.FileKey(&row)
+		if row.IsSet != nil && !slices.ContainsFunc(list, func(s settings.Item) bool { return s.Key == key }) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// withUnset moves the settings for unsetKey from the list into one item, which begins with the given keys. keep names
+// an exception to removingValues.
+func withUnset(list []settings.Item, ineffective []api.Ineffective, keep string, keys ...string) []settings.Item {
 	list = slices.DeleteFunc(list, func(s settings.Item) bool {
 		removes := s.Empty && removingValues[s.Key] != "" && s.Key != keep
 		hasNoEffect := slices.ContainsFunc(ineffective, func(v api.Ineffective) bool { return v.Flag == s.Key })

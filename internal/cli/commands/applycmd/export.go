@@ -19,7 +19,8 @@ func Export(a *app.App) *cobra.Command {
 		Long: "Prints the definitions of all queues, topics and subscriptions of the account, with all their settings, as YAML. Messages are\n" +
 			"not included. Only JSON shows pauses, and applying it does not change them. Apply the file with: cmq apply -f FILE\n\n" +
 			"Values without effect are left out. The key unset lists settings that cmq diff compares, and that\n" +
-			"cmq apply leaves alone, because their empty values would delete messages, secrets or permissions.\n\n" +
+			"cmq apply leaves alone, because their empty values would delete messages, secrets or permissions.\n" +
+			"It also lists the dedup-window of a topic that has never had one set.\n\n" +
 			"Credentials are not included either. A subscription with a push secret has signed: true, and credentials in a URL or\n" +
 			"in push headers appear as ***. So does the path of a URL, unless the key may subscribe.\n\n" +
 			trustHelp + " Otherwise they are left out, with a note.",
