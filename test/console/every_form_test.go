@@ -166,12 +166,11 @@ func TestEveryFormKeepsRefusedInput(t *testing.T) {
 		if !slices.ContainsFunc(f.controls, func(c control) bool { return c.takesText() }) || which.page == "alarms" {
 			continue // any comment acknowledges an alarm
 		}
-		s.check(which.name, func(s *testConsole) {
-			if _, page := s.press(f); strings.Contains(page, `class="bad"`) {
-				refused++
-				s.requireInput(f, page)
-			}
-		})
+		_, page := s.press(f) // outside the subtest, so that the count does not depend on -run
+		if strings.Contains(page, `class="bad"`) {
+			refused++
+			s.check(which.name, func(s *testConsole) { s.requireInput(f, page) })
+		}
 	}
 	require.Greater(t, refused, 30)
 }

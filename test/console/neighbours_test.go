@@ -75,7 +75,7 @@ func TestPagesDrawTheirNeighbours(t *testing.T) {
 
 func TestNeighboursRespectPermissions(t *testing.T) {
 	t.Parallel()
-	s := open(t).withFanOut()
+	s := open(t, enableMonitoring).withFanOut()
 	limitedTo := func(kind, name string) *testConsole {
 		user := `,"user":"of-` + name + `"`
 		s.asOperator(adminapi.ChangeUser.Path, `{"do":"create"`+user+`}`)
@@ -86,7 +86,17 @@ func TestNeighboursRespectPermissions(t *testing.T) {
 	require.NotContains(t, limitedTo("queue", "graveyard").page("queue/graveyard"), "billing")
 	reader := limitedTo("topic", "orders")
 	require.Contains(t, reader.diagram("topic/orders"), "Subscription first")
-	require.NotRegexp(t, "billing|graveyard|Backlog|/subscribe\"", reader.page("topic/orders"))
+	withoutCharts := reader.page("topic/orders?range=1-2") // a period without samples
+	require.Contains(t, withoutCharts, `<section id="neighbours"`)
+	require.NotRegexp(t, "billing|graveyard|Backlog|/subscribe\"", withoutCharts)
+
+	// The topic's own chart "Backlog" counts what its subscriptions have yet to deliver, and nothing in their queues.
+	s.postAccepted("queue/billing/send", "body", "x", "copies", "7")
+	s.awaitText("queue/billing", `Ready <b data-last="7"`)
+	page := reader.awaitText("topic/orders", `Ready <b data-last="0"`)
+	require.NotRegexp(t, "billing|graveyard|/subscribe\"", page)
+	require.NotContains(t, reader.diagram("topic/orders"), "Backlog")
+	require.NotContains(t, reader.page("topic/orders?as=csv"), "Z,7,")
 }
 
 func TestTotalRateOmitsDeadLetterMoves(t *testing.T) {
