@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -314,6 +315,34 @@ func TestKeyedQueueWithSeveralShardsReportsAnUnknownOutcome(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, 2, a.ActiveMsgNum)
 	})
+}
+
+func TestSendsWhereThereAreNoSessionsLogNoWarning(t *testing.T) {
+	for name, c := range map[string]struct {
+		refusal string
+		shards  int
+	}{
+		"several shards": {"", 2}, "old release": {fromOldRelease, 1}, "other service": {fromOtherService, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSendProxy(t, func(t *testing.T, p *sendProxy) {
+				log := new(lockedWriter)
+				warnings := slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn})
+				cl := p.client(client.WithLogger(slog.New(warnings)))
+				q := createQueue(t, cl, "keyed", client.Settings{Shards: &c.shards, DedupWindow: new(time.Minute)})
+				producer := q.NewProducer(client.ProducerOptions{})
+				p.refusal = c.refusal
+				for range 2 {
+					require.NoError(t, errorOf(q.Send(t.Context(), "a")))
+					require.NoError(t, errorOf(producer.Send(t.Context(), "b")))
+					require.NoError(t, errorOf(publishToT(t.Context(), cl, "c")))
+					<-time.After(time.Minute) // the client then tries a session again
+				}
+				require.NoError(t, producer.Close(t.Context()))
+				require.Empty(t, log.String())
+			})
+		})
+	}
 }
 
 func TestConcurrentSendsOverTCPAreStoredOnceDespiteBrokenConnections(t *testing.T) {
