@@ -27,7 +27,7 @@ secure() {
   flags+=(--storage-key-file "$D/storage.key")
 }
 
-# proxy starts nginx with TLS on both sides, and with its default limits and buffers. It has a port for each node,
+# proxy starts nginx with TLS on both sides, and the buffers of the manual's recipe. It has a port for each node,
 # from 7751, so that clients can choose the leader as in the other rows.
 proxy() {
   local i
@@ -38,6 +38,8 @@ proxy() {
     cat <<CONFIG
 ssl_certificate $D/server.pem;
 ssl_certificate_key $D/server-key.pem;
+client_body_buffer_size 512k;
+proxy_buffers 8 64k;
 proxy_ssl_verify on;
 proxy_ssl_trusted_certificate $D/ca.pem;
 proxy_ssl_name cmq.example.com;
