@@ -31,9 +31,9 @@ type ProducerOptions struct {
 	RetryFor    time.Duration // how long a batch is retried; default 30 s, negative: no retries
 
 	// After an unknown outcome, a Producer repeats a batch only if the service can recognize the repeat; see
-	// WithRepeatUnknown. Otherwise the caller gets the error. Once refuses to send where that could happen: the messages
-	// fail with ErrUnsupportedCombination, unless they have a DedupID. With a queue it opens a session first (see
-	// Queue.OpenSession), which older releases of cmq have too. Other services reject that: see Unsupported.
+	// WithRepeatUnknown. Otherwise the caller gets the error. Once refuses to send where that could happen: the
+	// messages fail with ErrUnsupportedCombination, unless they have a DedupID. With a queue it opens a session first
+	// (see Queue.OpenSession), which older releases of cmq have too. Other services reject that: see Unsupported.
 	Once bool
 
 	// RepeatUnknown repeats such a batch anyway. No message is lost then, but some may be stored twice. The Client's
@@ -202,49 +202,6 @@ func newProducer(c *Client, name string, o ProducerOptions, to sender) *Producer
 	p.unread = new(unreadFailures)
 	p.ctx, p.cancel = context.WithCancel(withCallerWaiting(context.Background())) // RetryFor bounds the waits
 	return p
-}
-
-// Future is the pending result of a message that SendAsync has accepted.
-type Future struct {
-	b *batch
-	i int
-}
-
-// Done returns a channel that is closed when the result is available.
-func (f Future) Done() <-chan struct{} { return f.b.done }
-
-// Wait returns the message's id, or an error: one of those of Queue.Send, or a *DeliveryError. OutcomeOf says whether the message is
-// stored. If ctx ends first, the message may still be stored, and Wait may be called again.
-func (f Future) Wait(ctx context.Context) (string, error) {
-	if !isClosed(f.b.done) || f.b.messages[f.i].err != nil {
-		f.markRead()
-	}
-	if isClosed(f.b.done) { // a result takes precedence over the end of ctx
-		return f.result()
-	}
-	select {
-	case <-f.b.done:
-		return f.result()
-	case <-ctx.Done():
-		return "", &DeliveryError{Outcome: Unknown, Err: ctx.Err(), advice: abandonedAdvice}
-	}
-}
-
-// Duplicate reports whether the result is available, and the message was not stored because it was a duplicate; see SendResult.
-func (f Future) Duplicate() bool { return isClosed(f.b.done) && f.b.messages[f.i].duplicate }
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
-func (f Future) result() (string, error) {
-	m := &f.b.messages[f.i]
-	return m.id, m.err
 }
 
 // Send calls SendAsync and waits for the result.

@@ -179,9 +179,9 @@ type PublishOptions struct {
 	Tags       []string // at most 5, each of at most 16 characters
 	RoutingKey string   // at most 64 bytes and 15 dots, as in "order.paid.eu"
 
-	// AllowUnmatched lets a publish succeed for the messages that no subscription's filters accept. They are not stored,
-	// and their ids are empty. It needs a confirmed subscription. A service without this extension ignores it, and
-	// rejects the whole request with ErrNoMatch.
+	// AllowUnmatched lets a publish succeed for the messages that no subscription's filters accept. They are not
+	// stored, and their ids are empty. It needs a confirmed subscription. A service without this extension ignores it,
+	// and rejects the whole request with ErrNoMatch.
 	AllowUnmatched bool
 
 	// See SendOptions for these fields. Within the topic's DedupWindow, a publish that repeats a DedupID of the same

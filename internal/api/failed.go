@@ -45,9 +45,9 @@ type ChangeFailed struct {
 	From   ShardPosition // see Spans
 	Leave  uint64        // the call stops when only this many are left; only EvictFailed has set it
 
-	// RetriesUpTo is set for HurryRetries, which takes only the deliveries up to this number. The first call of a series
-	// has AllRetries, and each further call has the Seq of FailedChanged.Next. So the series ends, even if its messages
-	// fail again meanwhile.
+	// RetriesUpTo is set for HurryRetries, which takes only the deliveries up to this number. The first call of a
+	// series has AllRetries, and each further call has the Seq of FailedChanged.Next. So the series ends, even if its
+	// messages fail again meanwhile.
 	RetriesUpTo uint64 `json:",omitempty"`
 }
 

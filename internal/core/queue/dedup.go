@@ -121,8 +121,9 @@ func (s *Shard) Duplicates(keys []api.KeyHashes) (duplicate []bool) {
 	return duplicate
 }
 
-// RecordPublished remembers a message of a topic in the topic's deduplication shard. That shard delivers nothing, so its delivery
-// counter holds the last sequence number. Snapshots and checksums cover that counter, and a forced failover advances it.
+// RecordPublished remembers a message of a topic in the topic's deduplication shard. That shard delivers nothing, so
+// its delivery counter holds the last sequence number. Snapshots and checksums cover that counter, and a forced
+// failover advances it.
 func (s *Shard) RecordPublished(keys api.KeyHashes, m Stored) {
 	s.rememberDedupID(s.now, keys, m)
 	s.counter = max(s.counter, min(m.Seq, counterEnd-1))

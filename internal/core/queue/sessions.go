@@ -100,8 +100,8 @@ type Sent struct {
 	Slot  uint16
 	N     int
 
-	// Unmatched has a bit for each message of a publish that was reported as unmatched, from the lowest bit of the first
-	// byte on. It is empty if there is none.
+	// Unmatched has a bit for each message of a publish that was reported as unmatched, from the lowest bit of the
+	// first byte on. It is empty if there is none.
 	Unmatched string
 }
 

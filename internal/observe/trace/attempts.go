@@ -62,8 +62,8 @@ func (s *attemptSearch) noteGap(isGap bool) {
 	s.found.Incomplete = s.found.Incomplete || (isGap && !s.closed)
 }
 
-// newestFirst lists the blocks of a file that begin no later than s.Until. Each block starts with the index and the time
-// of its first entry.
+// newestFirst lists the blocks of a file that begin no later than s.Until. Each block starts with the index and the
+// time of its first entry.
 func (s *attemptSearch) newestFirst(f *file) (offsets []uint32) {
 	for at := int64(0); at < f.table; {
 		head := f.read(at, 4+1+2*binary.MaxVarintLen64)

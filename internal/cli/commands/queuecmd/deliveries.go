@@ -57,7 +57,8 @@ func subscriptionDeliveries(a *app.App) *cobra.Command {
 		Use: "deliveries TOPIC NAME", Short: "list a subscription's recent delivery attempts, the newest first",
 		Args: cmdline.ExactArgs("TOPIC", "NAME"),
 		Long: "Lists the finished attempts that the traces have. To see all steps of one message, run: cmq trace ID\n" +
-			"The first 256 bytes of an error response are kept if it came from a public address or through an agent.\n" +
+			"The first 256 bytes of an error response are kept if it came from a public address " +
+			"or through an agent.\n" +
 			"They are shown only to users who may subscribe.",
 	}
 	f := cmd.Flags()

@@ -36,7 +36,8 @@ func Subscription(a *app.App) *cobra.Command {
 		subscriptionPause(a, "pause",
 			"pause a subscription's deliveries; the retention stops, unless another account owns the topic",
 			"paused", true),
-		subscriptionPause(a, "resume", "resume delivery after a pause, and retry waiting messages now", "resumed", false),
+		subscriptionPause(a, "resume", "resume delivery after a pause, and retry waiting messages now",
+			"resumed", false),
 		subscriptionClearTags(a), subscriptionTest(a), subscriptionTestPolicy(a),
 		subscriptionRewind(a), subscriptionDeliveries(a), subscriptionResend(a))
 	a.TargetFlags(cmd.Commands()...)
