@@ -44,7 +44,11 @@ func TestSendAndReceiveWithKeys(t *testing.T) {
 func TestTopicDeduplicatesForItsWindow(t *testing.T) {
 	url := newHTTPServer(t)
 	mustRun(t, url, "topic", "create", "t", "--rewind", "1h")
-	require.NotContains(t, mustRun(t, url, "export"), "dedup-window", "the default would count as a choice")
+	exported, elsewhere := mustRun(t, url, "export"), newHTTPServer(t)
+	require.NotContains(t, exported, "dedup-window:", "the default would count as a choice")
+	require.Contains(t, exported, "unset: [dedup-window")
+	mustRun(t, elsewhere, "apply", "-f", fileWith(t, exported))
+	require.Equal(t, exported, mustRun(t, elsewhere, "export"))
 	first := mustRun(t, url, "topic", "publish", "t", "x", "--dedup-id", "d")
 	code, out, errs := call(t, url, `{"body":"y","dedupId":"d"}`, "topic", "publish", "t", "--jsonl")
 	require.Zero(t, code, errs)
