@@ -96,7 +96,7 @@ func (p *Producer) deliverWide(some []*outgoing) {
 	} else {
 		_ = p.endRequest(some, o, err) // the parts get their own errors
 	}
-	if len(some) > 0 && p.deliverParts(some, outcome) && !Temporary(err) {
+	if len(some) > 0 && p.deliverParts(some, outcome) && !Temporary(err) && !o.mayLackBodies {
 		p.narrow.begin()
 	}
 }

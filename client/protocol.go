@@ -52,6 +52,8 @@ type sendOptions struct {
 	wasWide   bool         // isWide for the last attempt
 	uncertain bool         // an attempt may have stored the messages
 	confirmed confirmation // the carrier sets it from the response
+
+	mayLackBodies bool // the request was refused as wide, perhaps only because the server has no timed sessions
 }
 
 // idempotent reports whether the service stores the messages only once, however often the request is repeated.

@@ -51,7 +51,7 @@ func (o *sendOptions) lacksRequiredSession() bool { return o.once && !o.idempote
 // again: with a corrected time, or without a session.
 func (c *Client) concludeAttempt(to destination, o *sendOptions, err error, try func() error) error {
 	for corrections := 0; o.timed(); corrections++ {
-		refused, ok := refusalOfSession(err)
+		refused, ok := c.refusalOfSession(o, err)
 		if !ok {
 			break
 		}
@@ -60,7 +60,7 @@ func (c *Client) concludeAttempt(to destination, o *sendOptions, err error, try 
 			pool.correct(refused, c.clock())
 		}
 		// An earlier attempt may be stored, unless the service is too old to have found its bodies. The refusal of a
-		// wide request may be about their number instead.
+		// wide request may be about their size instead.
 		isTooOld := lacksBody(refused) && !o.wasWide && !pool.hasAccepted()
 		if o.uncertain && !isTooOld && !o.repeatUnknown {
 			return err
@@ -77,7 +77,7 @@ func (c *Client) concludeAttempt(to destination, o *sendOptions, err error, try 
 			return fmt.Errorf("%w (the response: %v)", errOnceAtTopic, refused)
 		}
 		err = try()
-		if refusesAllSessions(refused, err) {
+		if o.provesNoSessions(refused, err) {
 			pool.suspend(c.clock())
 		}
 	}
@@ -103,10 +103,15 @@ func (c *Client) noteOutcome(o *sendOptions, err error) {
 }
 
 // refusalOfSession returns the service's refusal if the same request might succeed without its timed session.
-func refusalOfSession(err error) (*Error, bool) {
+func (c *Client) refusalOfSession(o *sendOptions, err error) (*Error, bool) {
 	refused, ok := errors.AsType[*Error](err)
 	if !ok || OutcomeOf(err) != NotStored {
 		return nil, false
+	}
+	if o.isRefusedAsWide(refused) {
+		// Only over TCP does a server without timed sessions take wide requests. A Producer finds out with the parts.
+		o.mayLackBodies = c.tcp != nil && !o.ticket.pool.hasAccepted()
+		return refused, o.mayLackBodies && !o.wide
 	}
 	switch refused.Reason {
 	case reasonNoSessions, reasonSessionShard, reasonSessionTime, reasonSetLost:
@@ -127,11 +132,20 @@ func lacksBody(refused *Error) bool {
 	return refused.Module == moduleEmptyBody || refused.Module == moduleBatchSize || refused.Module == moduleMissing
 }
 
-// refusesAllSessions reports whether later requests would be refused like one that has then returned err without its
-// session.
-func refusesAllSessions(refused *Error, err error) bool {
-	if refused.Reason == reasonSessionShard || refused.Reason == reasonSetLost {
+// isRefusedAsWide reports whether the refusal may be about the size of a wide request, as under a quota of bytes. Over
+// TCP, a server that finds no bodies in a batch gives the same code.
+func (o *sendOptions) isRefusedAsWide(refused *Error) bool {
+	return o.wasWide && refused.Module == moduleBatchSize
+}
+
+// provesNoSessions reports whether the destination has no timed sessions: it has said so, or the session alone explains
+// the refusal, because the request has then been stored without it. err is the result of that second attempt.
+func (o *sendOptions) provesNoSessions(refused *Error, err error) bool {
+	switch refused.Reason {
+	case reasonNoSessions:
+		return true
+	case reasonSessionShard, reasonSessionTime, reasonSetLost:
 		return false
 	}
-	return !errors.Is(err, refused) // otherwise the fault was in the request
+	return OutcomeOf(err) == Stored && !o.isRefusedAsWide(refused)
 }

@@ -21,6 +21,8 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/client/internal/tcptest"
+	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/iam/quota"
 	"github.com/opencmq/cmq/test/support/memnet"
 )
 
@@ -30,6 +32,7 @@ type sendProxy struct {
 	endpoint string
 	network  *memnet.Network
 	next     http.RoundTripper
+	quotas   *quota.Limiter
 
 	mu       sync.Mutex
 	requests int
@@ -52,7 +55,8 @@ func withSendProxy(t *testing.T, f func(t *testing.T, p *sendProxy)) {
 		network := &memnet.Network{Buffer: 256 << 10}
 		next := &http.Transport{DialContext: network.Dial}
 		defer next.CloseIdleConnections()
-		p := &sendProxy{t: t, endpoint: startFrontendsOn(t, network.Listen, nil), network: network, next: next}
+		p := &sendProxy{t: t, network: network, next: next, quotas: quota.NewLimiter(clock.Real())}
+		p.endpoint = startFrontendsOn(t, network.Listen, p.quotas)
 		c := p.client()
 		createQueue(t, c, "q", client.Settings{})
 		_, err := c.CreateTopic(t.Context(), "t", client.TopicSettings{})
@@ -79,7 +83,8 @@ func (p *sendProxy) RoundTrip(r *http.Request) (*http.Response, error) {
 		copied.Body = io.NopCloser(bytes.NewReader(data))
 		return p.next.RoundTrip(copied)
 	}
-	form, _ := url.ParseQuery(string(data))
+	text, _, _ := strings.Cut(string(data), "&%&") // the rest of a wide request is packed
+	form, _ := url.ParseQuery(text)
 	if action := form.Get("Action"); !strings.Contains(action, "Send") && !strings.Contains(action, "Publish") {
 		return forward(r.Context())
 	}
