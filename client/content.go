@@ -170,8 +170,8 @@ func requestFields(defaults *Content, keys []MessageKeys, messages []Content) wi
 type SendResult struct {
 	IDs []string // one for each message; a duplicate has the id of its original
 
-	// Duplicates counts the messages that were not stored, because the queue or topic remembers their deduplication ids. After a retry,
-	// the original may be from the first attempt of the same call.
+	// Duplicates counts the messages that were not stored, because the queue or topic remembers their deduplication
+	// ids. After a repeat without a session, the original may be from the first attempt of the same call.
 	Duplicates int
 	// DuplicateIndexes has the indexes of these messages.
 	DuplicateIndexes []int

@@ -107,15 +107,9 @@ type batch struct {
 	producer *Producer
 	number   uint64
 	queue    *batchQueue
-	kind     batchKind
 	messages []outgoing
 	bytes    int
 	done     chan struct{} // closed when the results of the messages are final
-}
-
-// batchKind is what all messages of a batch have in common.
-type batchKind struct {
-	hasDedupID bool // the batch can be retried after an unknown outcome
 }
 
 // outgoing is a message that a Producer has accepted.
@@ -229,8 +223,7 @@ func (p *Producer) SendDelayedAsync(ctx context.Context, body string, delay time
 	return p.SendWithAsync(ctx, body, SendOptions{Delay: delay})
 }
 
-// SendWithAsync is SendAsync with options. Each message of a batch keeps its own delay, attributes and keys. Messages
-// with a DedupID do not share a batch with other messages.
+// SendWithAsync is SendAsync with options. Each message of a batch keeps its own delay, attributes and keys.
 func (p *Producer) SendWithAsync(ctx context.Context, body string, o SendOptions) (Future, error) {
 	if _, isTopic := p.to.(publisher); isTopic && o.Delay > 0 {
 		return Future{}, errDelayedPublish()
@@ -262,7 +255,7 @@ func (p *Producer) accept(ctx context.Context, m *outgoing) (Future, error) {
 	if err != nil {
 		return Future{}, err
 	}
-	b := p.batchLocked(q, size, batchKind{m.fields[wire.DedupID] != ""})
+	b := p.batchLocked(q, size)
 	b.messages = append(b.messages, *m)
 	b.bytes += size
 	p.messages++
@@ -291,14 +284,14 @@ func (p *Producer) awaitCapacityLocked(ctx context.Context) error {
 }
 
 // batchLocked returns the open batch of q if the message fits in it, and otherwise a new batch.
-func (p *Producer) batchLocked(q *batchQueue, size int, kind batchKind) *batch {
-	if b := q.open; b != nil && (b.kind != kind || b.bytes+size > p.o.BatchBytes) {
+func (p *Producer) batchLocked(q *batchQueue, size int) *batch {
+	if b := q.open; b != nil && b.bytes+size > p.o.BatchBytes {
 		q.closeBatch()
 	}
 	if q.open == nil {
 		p.number++
 		p.batches++
-		q.open = &batch{producer: p, number: p.number, queue: q, kind: kind, done: make(chan struct{})}
+		q.open = &batch{producer: p, number: p.number, queue: q, done: make(chan struct{})}
 		q.open.messages = make([]outgoing, 0, q.lastLen)
 		if p.o.Linger > 0 {
 			b := q.open
@@ -381,11 +374,13 @@ func (p *Producer) deliver(batches []*batch) {
 // deliverPart sends the messages of a part in one request, and reports whether that has succeeded. If the service
 // rejects the request with a permanent error, deliverPart sends the messages one by one. For earlier, see attempts.
 func (p *Producer) deliverPart(some []*outgoing, earlier Outcome) (accepted bool) {
-	ids, err := p.try(some, earlier)
+	bodies, o := requestFor(some)
+	ids, err := p.attempts(bodies, o, earlier)
 	if err == nil || len(some) == 1 || OutcomeOf(err) != NotStored || Temporary(err) || p.ctx.Err() != nil {
-		p.record(some, ids, err)
+		p.concludeRequest(some, o, ids, err)
 		return err == nil
 	}
+	_ = p.endRequest(some, o, err) // the messages get their own errors
 	for i, m := range some {
 		if !p.failIfStopped(m) {
 			ids, err := p.try(some[i:i+1], NotStored)
@@ -493,6 +488,7 @@ func (p *Producer) send(bodies []string, o *sendOptions) (ids []string, err erro
 		if err != nil && !(errors.Is(err, ErrUnsupportedCombination) && o.deduplicated()) {
 			return nil, err
 		}
+		o.noTimedSession = true // a queue that cannot open a session has no timed ones either
 	}
 	if len(bodies) > 1 || o.wideCount > 0 {
 		return p.to.sendAll(p.ctx, bodies, o)

@@ -3,6 +3,8 @@ package client
 import (
 	"errors"
 	"time"
+
+	"github.com/opencmq/cmq/client/internal/wire"
 )
 
 // The parts of a wide request are requests that every service accepts: consecutive messages with the same delay, up to
@@ -47,7 +49,7 @@ func (p *Producer) takeLocked(q *batchQueue) []*batch {
 		return batches
 	}
 	size := requestSize{len(first.messages), first.bytes}
-	for b := q.first(p.o.Linger); b != nil && b.kind == first.kind; b = q.first(p.o.Linger) {
+	for b := q.first(p.o.Linger); b != nil; b = q.first(p.o.Linger) {
 		size.messages += len(b.messages)
 		size.bytes += b.bytes
 		if size.messages > p.widest.messages || size.bytes > min(p.widest.bytes, p.quickBytes) {
@@ -87,7 +89,7 @@ func (p *Producer) deliverWide(some []*outgoing) {
 	ids, err := p.attempts(bodies, o, NotStored)
 	outcome := OutcomeOf(err)
 	if !partsMaySucceed(err) || !p.mayRepeat(o, outcome) {
-		p.record(some, ids, p.endRequest(some, o, err))
+		p.concludeRequest(some, o, ids, err)
 		return
 	}
 	if outcome == Unknown && o.session != nil {
@@ -99,6 +101,31 @@ func (p *Producer) deliverWide(some []*outgoing) {
 	if len(some) > 0 && p.deliverParts(some, outcome) && !Temporary(err) && !o.mayLackBodies {
 		p.narrow.begin()
 	}
+}
+
+// concludeRequest gives messages the result of their request. If the request could not be repeated, because it has no
+// session and some messages have no DedupID, the others are sent again.
+func (p *Producer) concludeRequest(some []*outgoing, o *sendOptions, ids []string, err error) {
+	repeatsSome := OutcomeOf(err) == Unknown && Temporary(err) && !p.mayRepeat(o, Unknown) && p.o.RetryFor > 0
+	err = p.endRequest(some, o, err)
+	if !repeatsSome {
+		p.record(some, ids, err)
+		return
+	}
+	for i, m := range some {
+		if m.fields[wire.DedupID] == "" {
+			p.record(some[i:i+1], nil, err)
+		}
+	}
+	var again []*outgoing
+	for _, m := range some {
+		if m.err != nil || p.failIfStopped(m) {
+			m.err = err // ErrGroupStopped is only for messages that were not sent
+			continue
+		}
+		again = append(again, m)
+	}
+	p.deliverParts(again, Unknown)
 }
 
 // partsMaySucceed reports whether the service has refused the last attempt of a wide request, for a reason that need

@@ -45,8 +45,9 @@ type sendOptions struct {
 	ofProducer bool          // a Producer repeats the send and explains its failure
 	wideCount  int           // messages of the wide request that had the same number in the session; 0: there was none
 
-	once          bool // the request must not be sent unless the service can recognize a repeat
-	repeatUnknown bool // a repeat may store it twice
+	noTimedSession bool // the request has an opened session, or none
+	once           bool // the request must not be sent unless the service can recognize a repeat
+	repeatUnknown  bool // a repeat may store it twice
 
 	ticket    ticket       // unless it is zero, session points to its values
 	wasWide   bool         // isWide for the last attempt

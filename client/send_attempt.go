@@ -25,7 +25,7 @@ func (c *Client) attemptSend(to destination, o *sendOptions, try func() error) e
 // enterSession gives a request a place in a timed session, unless it has one or would gain nothing from it.
 func (c *Client) enterSession(to destination, o *sendOptions) {
 	mayBeRepeated := c.retries > 0 || o.ofProducer
-	if o.session != nil || o.prepared || o.uncertain || o.deduplicated() || !mayBeRepeated {
+	if o.session != nil || o.noTimedSession || o.prepared || o.uncertain || !mayBeRepeated {
 		return
 	}
 	o.ticket = c.sessions.poolOf(to).take(c.clock())
@@ -62,7 +62,9 @@ func (c *Client) concludeAttempt(to destination, o *sendOptions, err error, try 
 		// An earlier attempt may be stored, unless the service is too old to have found its bodies. The refusal of a
 		// wide request may be about their size instead.
 		isTooOld := lacksBody(refused) && !o.wasWide && !pool.hasAccepted()
-		if o.uncertain && !isTooOld && !o.repeatUnknown {
+		// Deduplication ids replace a session that is unavailable. They may have expired if it is forgotten.
+		hasOtherProtection := o.deduplicated() && refused.Reason != reasonSessionTime
+		if o.uncertain && !isTooOld && !hasOtherProtection && !o.repeatUnknown {
 			return err
 		}
 		o.endSession(false)
@@ -73,7 +75,7 @@ func (c *Client) concludeAttempt(to destination, o *sendOptions, err error, try 
 			err = try()
 			continue
 		}
-		if o.once {
+		if o.lacksRequiredSession() {
 			return fmt.Errorf("%w (the response: %v)", errOnceAtTopic, refused)
 		}
 		err = try()

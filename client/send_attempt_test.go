@@ -66,3 +66,56 @@ func TestOldServerStillGetsWideRequests(t *testing.T) {
 		require.Equal(t, []int{30, 16, 4, 20}, server.sizes())
 	})
 }
+
+func TestRepeatAfterTheDeduplicationWindowIsStoredOnce(t *testing.T) {
+	withSendProxy(t, func(t *testing.T, p *sendProxy) {
+		q := createQueue(t, p.client(), "short", client.Settings{DedupWindow: new(time.Second)})
+		p.before = func(request int) {
+			if request == 2 {
+				<-time.After(3 * time.Second)
+			}
+		}
+		for _, id := range []string{"late", "at-once"} {
+			p.loses = 1
+			result, err := q.SendMessages(t.Context(), []client.Content{{Body: id, DedupID: id}}, client.SendOptions{})
+			require.NoError(t, err)
+			require.Zero(t, result.Duplicates)
+		}
+		p.loses = 1
+		two := []client.Content{{Body: "new", DedupID: "new"}, {Body: "again", DedupID: "at-once"}}
+		result, err := q.SendMessages(t.Context(), two, client.SendOptions{})
+		require.NoError(t, err)
+		require.Equal(t, []int{1}, result.DuplicateIndexes, "a repeat reports a real duplicate")
+		require.Equal(t, []string{"late", "at-once", "new"}, p.bodies("short"))
+	})
+}
+
+func TestDedupIDProtectsASendWhoseRefusalOfTheSessionWasLost(t *testing.T) {
+	withSendProxy(t, func(t *testing.T, p *sendProxy) {
+		q := createQueue(t, p.client(), "keyed", client.Settings{DedupWindow: new(time.Minute), Shards: new(2)})
+		p.loses = 3
+		require.NoError(t, errorOf(q.SendWith(t.Context(), "a", client.SendOptions{DedupID: "a"})))
+		require.NoError(t, p.client().Topic("t").SetAttributes(t.Context(), client.TopicSettings{
+			DedupWindow: new(time.Minute),
+		}))
+		p.refusal, p.loses = fromOldRelease, 0
+		once := p.client().Topic("t").NewProducer(client.ProducerOptions{Once: true}, client.PublishOptions{})
+		require.NoError(t, errorOf(once.SendWith(t.Context(), "b", client.SendOptions{DedupID: "b"})))
+		require.Equal(t, []string{"a"}, p.bodies("keyed"))
+	})
+}
+
+func TestMessagesWithAndWithoutADedupIDShareRequests(t *testing.T) {
+	withSendProxy(t, func(t *testing.T, p *sendProxy) {
+		q := createQueue(t, p.client(), "mixed", client.Settings{DedupWindow: new(time.Minute)})
+		producer := q.NewProducer(client.ProducerOptions{Linger: time.Hour})
+		p.loses = 1
+		for i, body := range numbered(client.MaxBatch) {
+			o := client.SendOptions{DedupID: []string{"", body}[i%2]}
+			require.NoError(t, errorOf(producer.SendWithAsync(t.Context(), body, o)))
+		}
+		require.NoError(t, producer.Close(t.Context()))
+		require.Equal(t, 2, p.requests)
+		require.Equal(t, numbered(client.MaxBatch), p.bodies("mixed"))
+	})
+}

@@ -185,10 +185,17 @@ func (m *Machine) stored(c *Call, index uint64, r *broker.Result) {
 	if isPublish {
 		numbers = &res.Reply.Sequences
 	}
+	// A session does not remember how many messages of a repeated request were duplicates, but their ids show it.
+	count, isRepeat := r.Duplicates, r.Index != 0
+	for i := 0; isRepeat && i < len(r.Stored); i++ {
+		if id := r.Stored[i].ID; id != ids[i] && id != 0 {
+			count++
+		}
+	}
 	var duplicates []int
 	for i, stored := range r.Stored {
 		hasOriginalID := stored.ID != ids[i] && stored.ID != 0
-		if r.Duplicates > 0 && r.Duplicates < r.N && hasOriginalID {
+		if count > 0 && count < r.N && hasOriginalID {
 			duplicates = append(duplicates, i)
 		}
 		ids[i] = stored.ID
@@ -205,7 +212,7 @@ func (m *Machine) stored(c *Call, index uint64, r *broker.Result) {
 			res.Reply.Orders = append(res.Reply.Orders, m.cfg.orderOf(shown, stored.Time, stored.Seq))
 		}
 	}
-	res.Reply.IDs, res.Reply.Duplicates = ids[:r.N], uint64(r.Duplicates)
+	res.Reply.IDs, res.Reply.Duplicates = ids[:r.N], uint64(count)
 	// A node or site below this level could not read the reply.
 	res.Reply.Discarded = r.Discarded && m.sharedLevel() >= api.FeatureFilteredPosts
 	c.finish(&res.Result, nil)
