@@ -15,15 +15,18 @@ func (f Future) Done() <-chan struct{} { return f.b.done }
 // stored. If ctx ends first, the message may still be stored, and Wait may be called again.
 func (f Future) Wait(ctx context.Context) (string, error) {
 	if !isClosed(f.b.done) || f.b.messages[f.i].err != nil {
-		f.markRead()
+		f.addReader()
 	}
-	if isClosed(f.b.done) { // a result takes precedence over the end of ctx
+	if isClosed(f.b.done) {
 		return f.result()
 	}
 	select {
 	case <-f.b.done:
 		return f.result()
 	case <-ctx.Done():
+		if !f.maybeRemoveReader() { // a result takes precedence over the end of ctx
+			return f.result()
+		}
 		return "", &DeliveryError{Outcome: Unknown, Err: ctx.Err(), advice: abandonedAdvice}
 	}
 }

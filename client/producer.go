@@ -124,8 +124,8 @@ type outgoing struct {
 	err       error
 
 	// Guarded by Producer.mu:
-	isRead bool         // Wait has been called
-	note   *failureNote // not nil while the message counts as an unread failure
+	readers int          // calls of Wait that have returned the result, or are waiting for it
+	note    *failureNote // not nil while the message counts as an unread failure
 }
 
 func (m *outgoing) size() int {
@@ -538,7 +538,7 @@ func (p *Producer) finishLocked(b *batch) {
 
 // Flush sends the accepted messages without waiting for Linger, and waits until all of them have a result, or ctx ends.
 //
-// It returns an error if a message has failed, unless Wait was called for that message or an earlier Flush has reported
+// It returns an error if a message has failed, unless Wait has returned that failure or an earlier Flush has reported
 // it. The error has the number of these messages and wraps the error of one. Other messages may be stored; the Futures
 // still have each result.
 func (p *Producer) Flush(ctx context.Context) error {

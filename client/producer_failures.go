@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// unreadFailures counts the failed messages for which nobody has called Wait, so that Flush can report them. It keeps
-// no message. All fields are guarded by Producer.mu.
+// unreadFailures counts the failed messages whose result no Wait has returned, so that Flush can report them. It
+// keeps no message. All fields are guarded by Producer.mu.
 //
 // A Flush that reports failures starts a new count. Other calls that were waiting then follow next, and so report these
 // failures too.
@@ -24,7 +24,7 @@ type failureNote struct{ in *unreadFailures }
 func (p *Producer) noteFailuresLocked(b *batch) {
 	for i := range b.messages {
 		m := &b.messages[i]
-		if m.err == nil || m.isRead {
+		if m.err == nil || m.readers > 0 {
 			continue
 		}
 		u := p.unread
@@ -38,12 +38,12 @@ func (p *Producer) noteFailuresLocked(b *batch) {
 	}
 }
 
-// markRead records that the caller gets the result of the message from Wait.
-func (f Future) markRead() {
+// addReader records that a call of Wait will return the result of the message.
+func (f Future) addReader() {
 	f.b.producer.mu.Lock()
 	defer f.b.producer.mu.Unlock()
 	m := &f.b.messages[f.i]
-	m.isRead = true
+	m.readers++
 	if m.note == nil {
 		return
 	}
@@ -53,6 +53,17 @@ func (f Future) markRead() {
 		u.first = nil
 	}
 	m.note = nil
+}
+
+// maybeRemoveReader undoes addReader. It returns false if the result is there, which the caller must then return.
+func (f Future) maybeRemoveReader() bool {
+	f.b.producer.mu.Lock()
+	defer f.b.producer.mu.Unlock()
+	if isClosed(f.b.done) {
+		return false
+	}
+	f.b.messages[f.i].readers--
+	return true
 }
 
 // reportFailures returns the error of a Flush that began when from was the current count.

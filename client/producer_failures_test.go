@@ -91,6 +91,19 @@ func TestFlushThatTimesOutLeavesTheFailureToClose(t *testing.T) {
 	})
 }
 
+func TestWaitThatTimesOutLeavesTheFailureToClose(t *testing.T) {
+	server := refusingBad()
+	server.gated = true
+	producing(t, client.ProducerOptions{}, server, func(t *testing.T, p *client.Producer) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := p.Send(ctx, "long")
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		server.release()
+		require.ErrorIs(t, p.Close(t.Context()), client.ErrMsgSize)
+	})
+}
+
 func TestTopicsRefuseADelay(t *testing.T) {
 	topic := newClient(t, startFrontends(t)).Topic("events")
 	p := topic.NewProducer(client.ProducerOptions{}, client.PublishOptions{})
