@@ -101,6 +101,9 @@ func Temporary(err error) bool {
 	if missing, ok := errors.AsType[*CredentialsError](err); ok {
 		return !missing.Permanent
 	}
+	if ahead, ok := errors.AsType[*clockError](err); ok {
+		return ahead.endsSoon()
+	}
 	if errors.As(err, &refused) {
 		for _, t := range []*Error{ErrThrottled, ErrFrequency, ErrDiskFull, ErrHeapFull, ErrTooMany, ErrDedupFull, ErrTooManyDelayed} {
 			if refused.Is(t) {

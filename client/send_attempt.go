@@ -65,7 +65,7 @@ func (c *Client) concludeAttempt(to destination, o *sendOptions, err error, try 
 		// Deduplication ids replace a session that is unavailable. They may have expired if it is forgotten.
 		hasOtherProtection := o.deduplicated() && refused.Reason != reasonSessionTime
 		if o.uncertain && !isTooOld && !hasOtherProtection && !o.repeatUnknown {
-			return err
+			return o.ticket.explainClock(refused, err)
 		}
 		o.endSession(false)
 		if refused.Reason == reasonSessionTime && corrections < maxCorrections {

@@ -119,3 +119,40 @@ func TestMessagesWithAndWithoutADedupIDShareRequests(t *testing.T) {
 		require.Equal(t, numbered(client.MaxBatch), p.bodies("mixed"))
 	})
 }
+
+func TestRepeatWaitsWhileTheMessageQuotaIsFull(t *testing.T) {
+	forQueueAndTopic(t, func(t *testing.T, p *sendProxy, store storeFunc) {
+		p.quotas.Set(map[string]*api.AccountQuotas{"me": {Backlog: 1}})
+		p.loses = 1
+		p.before = func(request int) {
+			switch request {
+			case 2:
+				p.quotas.SetBacklog("me", 1)
+			case 5:
+				p.quotas.SetBacklog("me", 0)
+			}
+		}
+		require.NoError(t, errorOf(store(t.Context(), p.client(), "a")))
+		require.Equal(t, 5, p.requests)
+		require.Equal(t, []string{"a"}, p.bodies("q"))
+	})
+}
+
+func TestLostRefusalOfAClockThatIsAhead(t *testing.T) {
+	forQueueAndTopic(t, func(t *testing.T, p *sendProxy, store storeFunc) {
+		aheadBy := func(lead time.Duration) *client.Client {
+			p.loses = 1
+			return p.client(client.WithClock(func() time.Time { return time.Now().Add(lead) }))
+		}
+		require.NoError(t, errorOf(store(t.Context(), aheadBy(15*time.Second), "a")))
+		producer := aheadBy(15 * time.Second).Queue("q").NewProducer(client.ProducerOptions{})
+		require.NoError(t, errorOf(producer.Send(t.Context(), "b")))
+
+		c := aheadBy(2 * time.Minute)
+		_, err := store(t.Context(), c, "unknown")
+		require.Equal(t, client.Unknown, client.OutcomeOf(err))
+		require.Regexp(t, `clock of this machine is about (2m0s|1m59s) ahead`, err.Error())
+		require.NoError(t, errorOf(store(t.Context(), c, "c")))
+		require.Equal(t, []string{"a", "b", "c"}, p.bodies("q"))
+	})
+}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"sync"
@@ -20,6 +21,8 @@ const (
 	probeEvery = time.Minute
 	// maxCorrections limits how often one attempt is made again with the time and the epoch that the service names.
 	maxCorrections = 2
+	// maxLead is how far the time of a request may be ahead of the service's clock.
+	maxLead = 10 * time.Second
 	// maxDestinations limits the queues and topics whose sessions a Client keeps. New sessions cost no request.
 	maxDestinations = 1 << 14
 )
@@ -150,6 +153,37 @@ func (p *sessionPool) correct(refused *Error, now time.Time) {
 	defer p.mu.Unlock()
 	p.offset = time.UnixMilli(at).Sub(now)
 	p.epoch = epoch
+}
+
+// clockError is the refusal of a repeat whose time is ahead of the service's clock. The repeat cannot get another time,
+// because a node with another clock may have stored an earlier attempt. It can only wait for its time to come.
+type clockError struct {
+	lead time.Duration
+	err  error
+}
+
+func (e *clockError) Error() string {
+	return fmt.Sprintf("the clock of this machine is about %v ahead of the service's, which allows %v; "+
+		"synchronize the clocks: %v", e.lead.Round(time.Second), maxLead, e.err)
+}
+
+func (e *clockError) Unwrap() error { return e.err }
+
+// endsSoon reports whether the service will accept the request's time within the usual period of repeats.
+func (e *clockError) endsSoon() bool { return e.lead < maxLead+defaultRetryFor }
+
+// explainClock returns err, as a clockError if the service has refused the ticket's time for being ahead.
+func (t *ticket) explainClock(refused *Error, err error) error {
+	args := refused.Args()
+	if refused.Reason != reasonSessionTime || len(args) == 0 {
+		return err
+	}
+	now, errTime := strconv.ParseInt(args[0], 10, 64)
+	lead := time.UnixMilli(int64(t.Time)).Sub(time.UnixMilli(now))
+	if errTime != nil || lead < maxLead {
+		return err
+	}
+	return &clockError{lead, err}
 }
 
 // suspend makes requests do without a session for a while.

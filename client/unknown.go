@@ -115,7 +115,7 @@ func (c *Client) mayRepeatSend(o *sendOptions, err error) bool {
 	}
 	refused, answered := errors.AsType[*Error](err)
 	// Only a repeat can tell the outcome of an earlier attempt, so it is worth waiting for.
-	isDelayed := o.uncertain && answered && (refused.Is(ErrThrottled) || refused.Reason == reasonSessionShard)
+	isDelayed := o.uncertain && answered && (o.timed() || refused.Is(ErrThrottled))
 	if !errors.As(err, new(*TransportError)) && !(answered && refused.Code == codeServerFailed) && !isDelayed {
 		return false
 	}
