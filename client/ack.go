@@ -179,7 +179,7 @@ func (c *Consumer) deadLetter(some []*delivery, request func(context.Context, []
 		if !errors.Is(err, ErrNoDeadLetters) && !Unsupported(err) {
 			return err
 		}
-		c.q.c.log.Warn("rejected messages could not be dead-lettered, and will be delivered again", "queue", c.q.name,
+		c.q.c.log.Warn("rejected messages could not be dead-lettered, and may be delivered again", "queue", c.q.name,
 			"messages", len(handles), "error", err)
 		failed = some
 		return nil

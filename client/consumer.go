@@ -65,7 +65,7 @@ type ConsumerOptions struct {
 	NoExtend bool
 
 	// HandlerTimeout is the time limit for one handler; negative: none. The default is 30 minutes or the visibility
-	// timeout, whichever is longer. At the limit the handler's context ends, and its message is delivered again.
+	// timeout, whichever is longer. At the limit the handler's context ends, and the handler counts as failed.
 	HandlerTimeout time.Duration
 
 	StopTimeout time.Duration // how long handlers may continue after the context of Run has ended; default 30 s

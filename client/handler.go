@@ -134,7 +134,7 @@ func (c *Consumer) logFailure(d *delivery, body string) {
 // logCancelled logs that a running handler was cancelled. It does not wait for the handler, which may never return.
 func (c *Consumer) logCancelled(d *delivery, why error) {
 	if why == ErrHandlerTimeout {
-		c.q.c.log.Warn("a handler was cancelled, and its message will be delivered again; if it needs more time, "+
+		c.q.c.log.Warn("a handler was cancelled at its timeout, which counts as a failure; if it needs more time, "+
 			"raise ConsumerOptions.HandlerTimeout", "queue", c.q.name, "msg_id", d.id, "timeout", c.handlerTimeout)
 		return
 	}
