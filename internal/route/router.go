@@ -49,6 +49,8 @@ type Table interface {
 	Share(with string, topic bool, as string) *api.Sharing // nil: not found
 	SharedWith(account string) []*api.Sharing              // including offers
 	Account(number string) *api.Account                    // nil: not found
+	User(number string) *api.User                          // nil: not found
+	Key(id string) *api.AccessKey                          // a stored key or a trust rule; nil: not found
 
 	SigningKey() *api.SigningKey // as stored; nil: not created yet
 	SigningCertificates() []string

@@ -1,6 +1,8 @@
 package route
 
 import (
+	"cmp"
+
 	"github.com/opencmq/cmq/internal/api"
 )
 
@@ -28,7 +30,7 @@ func (r *Router) prepareForTopic(t *api.Topic, by api.Caller, publish *api.Publi
 		prepared.DedupWindow = t.DedupWindow()
 	}
 	var scope string
-	if account := by.Info().Account; hasLevel && account != t.Owner {
+	if account := homeAccount(r.cfg.Meta.Table(), by.Info()); hasLevel && account != t.Owner {
 		scope = account
 	}
 	prepared.Attributes = make([]api.PackedAttributes, len(publish.Bodies))
@@ -47,6 +49,29 @@ func (r *Router) prepareForTopic(t *api.Topic, by api.Caller, publish *api.Publi
 		prepared.Attributes[i] = prepared.Attributes[i].WithKeys(keys)
 	}
 	return &prepared, nil
+}
+
+// homeAccount returns the account that a publisher comes from, which owns its deduplication ids. That is a guest's own
+// account, and for a role the account of the key or the trust rule with which the chain of roles began.
+//
+// If the table lacks that key or its user, the result is the id of the key or the user. No account has such a number,
+// so a doubt never drops the message of another account.
+func homeAccount(table Table, by api.CallerInfo) string {
+	account, user := by.Account, by.User
+	if temporary, ok := api.ParseTemporaryID(by.Key); ok {
+		origin := table.Key(temporary.Origin())
+		if origin == nil {
+			return temporary.Origin()
+		}
+		account, user = origin.Owner, origin.User
+	}
+	if user == "" {
+		return account
+	}
+	if u := table.User(user); u != nil {
+		return cmp.Or(u.HomeAccount, account)
+	}
+	return user
 }
 
 // checkFIFOKeys refuses the keys of a message if the topic is FIFO and does not support them.
