@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -112,6 +113,11 @@ func (t *topicDefinition) fetchSettings(ctx context.Context, c *client.Client) e
 		return err
 	}
 	t.settings = settings.FromAttributes[client.TopicSettings](settings.TopicTable(), at)
+	// A topic from before level 10 ignores Idempotency-Key, because its senders may reuse keys. Its copy is a new topic,
+	// which does so only with this window.
+	if at.DedupWindow == nil && !at.FIFO && !at.UsesIdempotencyKey {
+		t.settings.DedupWindow = new(time.Duration)
+	}
 	t.subscriptions = make(map[string]*subscriptionDefinition)
 	subscriptions, err := connection.AllSubscriptions(ctx, topic, "")
 	if err != nil {

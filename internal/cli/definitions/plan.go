@@ -391,8 +391,7 @@ func (p *Plan) topic(t, old *topicDefinition) *planStep {
 	s.blocker = checkTopicGroups(t, old)
 	if old == nil {
 		s.run = func(ctx context.Context, c *client.Client) error {
-			_, err := settings.CreateTopic(ctx, c, t.name, t.settings)
-			return err
+			return t.create(ctx, c)
 		}
 		return s
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/cli/advice"
+	"github.com/opencmq/cmq/internal/cli/definitions"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 	"github.com/opencmq/cmq/test/support/awsclient"
@@ -94,6 +96,47 @@ func TestTopicOfLevel9TakesIDsAfterTheUpgrade(t *testing.T) {
 		_, err = sdk.CreateTopic(ctx, "new", client.TopicSettings{Rewind: new(time.Hour)})
 		require.NoError(t, err)
 		require.True(t, dropsRepeatedPost(t, c, key, "new"))
+	})
+}
+
+// applyDefinitions does what cmq apply does, and returns its output.
+func applyDefinitions(t *testing.T, c *nodetest.Cluster, file string) string {
+	want, err := definitions.Read([]string{"-"}, false, func(string) ([]byte, error) { return []byte(file), nil })
+	require.NoError(t, err)
+	var out strings.Builder
+	plan, err := definitions.NewPlan(t.Context(), want, definitions.Config{
+		Client: c.CMQ(1), Command: new(advice.Command), Stdout: &out, Stderr: &out,
+		NewDryRunClient: func() (*client.Client, error) { return c.CMQ(1, client.WithDryRun()), nil },
+	})
+	require.NoError(t, err)
+	require.NoError(t, plan.CheckFeasible())
+	require.NoError(t, plan.Apply(t.Context()), out.String())
+	return out.String()
+}
+
+func TestCopyOfATopicTreatsIdempotencyKeyLikeItsOriginal(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		var file strings.Builder
+		c := nodetest.Start(t, 3, func(o *node.Options) { o.TestServer.InitialLevel = api.ClusterLevel(api.Level9) })
+		applyDefinitions(t, c, "topics: {old: {rewind: 1h}, copied: {rewind: 1h, dedup-window: 0s}}")
+		_, err := adminapi.FinalizeUpgrade.Call(t.Context(), c.Admin(1), nil)
+		require.NoError(t, err)
+		c.AwaitNewestLevel()
+		applyDefinitions(t, c, "topics: {new: {rewind: 1h}}")
+		all, err := definitions.Fetch(t.Context(), c.CMQ(1), nil)
+		require.NoError(t, err)
+		require.NoError(t, all.WriteYAML(&file))
+		require.Equal(t, "nothing to change\n", applyDefinitions(t, c, file.String()))
+		_, err = c.CMQ(1).Topic("old").Publish(t.Context(), "paid", client.PublishOptions{DedupID: "id"})
+		require.NoError(t, err, "its own export has not changed the topic")
+
+		c = nodetest.Start(t, 1)
+		applyDefinitions(t, c, file.String())
+		key := newSenderKey(t, c)
+		require.False(t, dropsRepeatedPost(t, c, key, "old"))
+		require.False(t, dropsRepeatedPost(t, c, key, "copied"))
+		require.True(t, dropsRepeatedPost(t, c, key, "new"))
+		require.Equal(t, "nothing to change\n", applyDefinitions(t, c, file.String()))
 	})
 }
 
