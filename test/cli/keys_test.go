@@ -49,6 +49,10 @@ func TestTopicDeduplicatesForItsWindow(t *testing.T) {
 	require.Contains(t, exported, "unset: [dedup-window")
 	mustRun(t, elsewhere, "apply", "-f", fileWith(t, exported))
 	require.Equal(t, exported, mustRun(t, elsewhere, "export"))
+	require.Contains(t, collapseSpaces(mustRun(t, url, "topic", "show", "t")),
+		"dedup window 5m0s (default) Idempotency-Key used as the deduplication id")
+	require.Contains(t, collapseSpaces(mustRun(t, url, "topic", "show", "t", "-o", "json")),
+		`"dedupWindowSeconds": 300, "usesIdempotencyKey": true`)
 	first := mustRun(t, url, "topic", "publish", "t", "x", "--dedup-id", "d")
 	code, out, errs := call(t, url, `{"body":"y","dedupId":"d"}`, "topic", "publish", "t", "--jsonl")
 	require.Zero(t, code, errs)
@@ -60,6 +64,8 @@ func TestTopicDeduplicatesForItsWindow(t *testing.T) {
 
 	require.Regexp(t, `dedup window +0s`, mustRun(t, url, "topic", "set", "t", "--dedup-window", "0s"))
 	require.Contains(t, mustRun(t, url, "export"), "dedup-window: 0s")
+	require.Contains(t, collapseSpaces(mustRun(t, url, "topic", "show", "t", "-o", "json")),
+		`"dedupWindowSeconds": 0, "usesIdempotencyKey": false`)
 	code, _, errs = call(t, url, "", "topic", "publish", "t", "x", "--dedup-id", "d")
 	require.Equal(t, exit.Failure, code)
 	require.Contains(t, errs, "the topic does not deduplicate")

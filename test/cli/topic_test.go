@@ -72,7 +72,8 @@ func TestTopicLifecycle(t *testing.T) {
 	require.Equal(t, "name id undelivered in/s failing subscriptions news topic-00000002 0 0 0 routes topic-00000003 0 0 0", strings.ToLower(collapseSpaces(mustRun(t, url, "topic", "list"))))
 	require.Equal(t, "name id undelivered in/s failing subscriptions routes topic-00000003 0 0 0", strings.ToLower(collapseSpaces(mustRun(t, url, "topic", "list", "--search", "OUT"))))
 	require.Contains(t, collapseSpaces(mustRun(t, url, "topic", "show", "routes")),
-		"name routes POST URL "+url+"/topics/routes/messages filter keys undelivered 0 max size 2048 bytes retention 1h0m0s created 2")
+		"name routes POST URL "+url+"/topics/routes/messages filter keys undelivered 0 max size 2048 bytes "+
+			"retention 1h0m0s dedup window ")
 	require.Contains(t, collapseSpaces(mustRun(t, url, "topic", "set", "routes", "--retention", "2m")), "max size 2048 bytes retention 2m0s")
 	var v printedTopic
 	require.NoError(t, json.Unmarshal([]byte(mustRun(t, url, "topic", "set", "news", "--max-size", "1024", "-o", "json")), &v))

@@ -137,6 +137,8 @@ func TestStandardTopicTakesADeduplicationID(t *testing.T) {
 	require.Contains(t, s.page("topic/news/publish"), `name="dedup"`)
 	require.Contains(t, s.page("topic/news/publish"), `name="priority"`)
 	require.Regexp(t, `name="dedupWindowSeconds" value=""`, s.page("topic/news/settings"), "the window is not set")
+	require.Contains(t, s.page("topic/news"), "<dt>Deduplication window</dt><dd>5")
+	require.Contains(t, s.page("topic/news"), "<dt><code>Idempotency-Key</code></dt><dd>used")
 	s.postAccepted("topic/news/publish", "body", "paid", "dedup", "17")
 	s.postAccepted("topic/news/publish", "body", "paid again", "dedup", "17")
 	s.postAccepted("topic/news/publish", "body", "refunded", "dedup", "18")

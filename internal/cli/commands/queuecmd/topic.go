@@ -174,6 +174,7 @@ type topicView struct {
 	Rewindable       int64     `json:"rewindable,omitempty"`
 	OldestRewindable time.Time `json:"oldestRewindable,omitzero"`
 	RewindComplete   time.Time `json:"rewindComplete,omitzero"` // earlier messages may be missing from the window
+	topicDedup
 	addresses
 	settings.SitePolicy
 	Settings map[string]any `json:"settings"` // all settings, as in a definition file
@@ -189,7 +190,7 @@ func showTopic(ctx context.Context, a *app.App, t *client.Topic, address address
 	v := topicView{Name: t.Name(), Filter: settings.FilterName(at.Filter), Waiting: at.MsgCount, MaxSize: at.MaxMsgSize,
 		RetentionSeconds: int64(at.MsgRetention / time.Second), Created: at.Created.UTC(), Modified: at.Modified.UTC(), SitePolicy: settings.SitePolicies[at.Site],
 		FIFO: at.FIFO, DedupByContent: at.DedupByContent, DedupPerGroup: at.DedupPerGroup, Settings: settings.Values(list),
-		addresses: address}
+		addresses: address, topicDedup: dedupOfTopic(at)}
 	v.RewindSeconds, v.Rewindable = int64(at.Rewind/time.Second), at.RewindMsgNum
 	v.OldestRewindable = at.OldestRewind.UTC()
 	if at.RewindComplete.After(a.Now().Add(-at.Rewind)) {
@@ -208,7 +209,7 @@ func showTopic(ctx context.Context, a *app.App, t *client.Topic, address address
 	}
 	return a.Show(v, nil, slices.Concat(
 		[][]string{{"name", v.Name}}, address.rows(),
-		state, settings.Rows(list, nil, "filter"),
+		state, settings.Rows(list, nil, "filter", "dedup-window"), v.topicDedup.rows(),
 		[][]string{{"created", v.Created.Format(time.RFC3339)}, {"modified", v.Modified.Format(time.RFC3339)}}, v.Rows()))
 }
 
