@@ -89,3 +89,35 @@ func TestCommandsShowTheIDThatTheSenderGot(t *testing.T) {
 	require.Contains(t, n.run("queue", "peek", "q", "-o", "json"), `"msgUuid":"`+id+`"`)
 	require.Regexp(t, id+` .*"type":"Number"`, n.run("receive", "q"))
 }
+
+// A queue does not remember the id of a message that a topic delivers, so a different message can take that id.
+func TestCopyThatADifferentMessageSuppressesIsAFailure(t *testing.T) {
+	n := memoryNode{cmqtest.Start(t), t}
+	n.run("queue", "create", "q", "--dedup-window", "1h")
+	n.run("topic", "create", "t")
+	n.run("subscription", "create", "t", "s", "--queue", "q")
+	n.run("topic", "publish", "t", "published", "--dedup-id", "z")
+	published := n.run("receive", "q", "--wait", "20s", "--delete", "-o", "json")
+	n.run("send", "q", "direct", "--dedup-id", "z")
+	requireRefusal := func(input string, command ...string) {
+		t.Helper()
+		code, _, errs := n.try(input, append(command, "--jsonl")...)
+		require.Equal(t, exit.Failure, code, errs)
+		require.Contains(t, errs, "has dropped 1 of the")
+		require.Contains(t, errs, "--new-dedup-ids")
+	}
+	requireRefusal(published, "send", "q")
+	direct := n.run("receive", "q", "--delete", "-o", "json")
+	requireRefusal(published+direct, "send", "q")
+
+	n.run("send", "q", "other", "--dedup-id", "y")
+	requireRefusal(published+strings.Replace(published, `"dedupId":"z"`, `"dedupId":"y"`, 1), "send", "q")
+
+	n.run("topic", "create", "kept", "--rewind", "1h")
+	n.run("topic", "publish", "kept", "other", "--dedup-id", "z")
+	requireRefusal(published, "topic", "publish", "kept")
+
+	n.run("queue", "create", "spare", "--dedup-window", "1h")
+	require.Empty(t, n.pipe(published, "send", "spare", "--jsonl"))
+	require.Contains(t, n.pipe(published, "send", "spare", "--jsonl"), "was not stored", "a second run succeeds")
+}

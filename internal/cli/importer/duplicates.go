@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 
 	"github.com/opencmq/cmq/client"
@@ -57,7 +58,7 @@ func (c *copySource) next() (inputMessage, error) {
 const maxReportedDuplicates = 10
 
 // noteDuplicates reports the messages of a request that were not stored.
-func (s *sender) noteDuplicates(some []inputMessage, result client.SendResult) {
+func (s *sender) noteDuplicates(ctx context.Context, some []inputMessage, result client.SendResult) {
 	for _, i := range result.DuplicateIndexes {
 		if i < 0 || i >= min(len(some), len(result.IDs)) {
 			continue
@@ -66,8 +67,7 @@ func (s *sender) noteDuplicates(some []inputMessage, result client.SendResult) {
 		if some[i].line > 0 {
 			what = fmt.Sprintf("line %d", some[i].line)
 		}
-		copied, _ := api.ParseMsgID(some[i].id)
-		isRefusedCopy := copied.String() == result.IDs[i]
+		isRefusedCopy := s.isRefusedCopy(ctx, &some[i], result.IDs[i])
 		if isRefusedCopy {
 			s.refusedCopies++
 		}
@@ -79,13 +79,59 @@ func (s *sender) noteDuplicates(some []inputMessage, result client.SendResult) {
 		}
 	}
 	s.duplicates += result.Duplicates
+	for i := 0; i < len(some) && len(s.unexplained) > 0; i++ {
+		id := some[i].originalID()
+		for _, line := range s.unexplained[id] {
+			s.refusedCopies++
+			s.progress.clear()
+			fmt.Fprintf(s.config.Stderr, "cmq: line %d was not stored: it is a duplicate of the original of line %d\n",
+				line, some[i].line)
+		}
+		delete(s.unexplained, id)
+	}
+}
+
+// originalID returns the id of the message that m copies, as a response has it, or "" if m is no copy.
+func (m *inputMessage) originalID() string {
+	id, ok := api.ParseMsgID(m.id)
+	if !ok {
+		return ""
+	}
+	return id.String()
+}
+
+// isRefusedCopy reports whether m is a copy, and was dropped in favour of its original or of a different message.
+// The message with the id holder can also be a copy from an earlier run, so a doubt is no failure.
+func (s *sender) isRefusedCopy(ctx context.Context, m *inputMessage, holder string) bool {
+	switch m.originalID() {
+	case "":
+		return false
+	case holder:
+		return true
+	}
+	if s.peek != nil {
+		page, err := s.peek(ctx, client.PeekOptions{ID: holder})
+		if err != nil { // the key may not peek, or the topic keeps no history
+			s.peek = nil
+		} else if len(page.Messages) > 0 {
+			return page.Messages[0].Body != m.body
+		}
+	}
+	if s.unexplained == nil {
+		s.unexplained = make(map[string][]int)
+	}
+	s.unexplained[holder] = append(s.unexplained[holder], m.line)
+	return false
 }
 
 // concludeDuplicates sums up the duplicates. Dropping a repeated send is what the sender of a deduplication id asks for. But it is a
-// failure if a copy is dropped as a duplicate of the very message that it copies, because that message may be gone.
+// failure if a copy is dropped as a duplicate of the very message that it copies, because that message may be gone,
+// or as a duplicate of a different message.
 func (s *sender) concludeDuplicates() error {
 	if s.refusedCopies > 0 {
-		return advice.Error{Err: fmt.Errorf("%s %s has dropped %d of the %d messages as duplicates of their originals", s.kind, s.name, s.refusedCopies, s.sent),
+		err := fmt.Errorf("%s %s has dropped %d of the %d messages as duplicates of their originals or of "+
+			"different messages", s.kind, s.name, s.refusedCopies, s.sent)
+		return advice.Error{Err: err,
 			Advice: "to store the copies too, send only these lines again, with --new-dedup-ids"}
 	}
 	if s.duplicates > s.reported || s.duplicates > 0 && s.sent > 1 {

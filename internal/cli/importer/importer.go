@@ -67,7 +67,7 @@ func SendToQueue(ctx context.Context, config Config, q *client.Queue, bodies []s
 		usesGroups := at.FIFO || at.MaxInFlightPerGroup > 0 || at.DedupPerGroup
 		return destination{dedup: dedup, usesGroups: usesGroups, refusesPriority: at.FIFO || at.MaxInFlight == 1}
 	})
-	s := &sender{config: config, kind: "queue", name: q.Name(), maxSize: in.maxSize}
+	s := &sender{config: config, kind: "queue", name: q.Name(), maxSize: in.maxSize, peek: q.Peek}
 	s.send = func(ctx context.Context, some []inputMessage) (client.SendResult, error) {
 		return q.SendMessages(ctx, delayedContentsOf(some, config.Now), client.SendOptions{})
 	}
@@ -102,6 +102,9 @@ func PublishToTopic(ctx context.Context, config Config, t *client.Topic, bodies 
 		return destination{dedup: dedup, usesGroups: at.FIFO, refusesPriority: at.FIFO}
 	})
 	s := &sender{config: config, kind: "topic", name: t.Name(), maxSize: in.maxSize}
+	s.peek = func(ctx context.Context, o client.PeekOptions) (*client.PeekPage, error) {
+		return t.Peek(ctx, client.TopicHistory, o)
+	}
 	s.send = func(ctx context.Context, some []inputMessage) (client.SendResult, error) {
 		return t.PublishMessages(ctx, contentsOf(some), client.PublishOptions{Tags: some[0].tags, RoutingKey: some[0].key})
 	}

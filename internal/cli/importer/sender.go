@@ -34,6 +34,12 @@ type sender struct {
 	reported      int // duplicates that have got their own line
 	refusedCopies int // see concludeDuplicates
 
+	// peek reads the destination's messages. It is nil after it has failed.
+	peek func(context.Context, client.PeekOptions) (*client.PeekPage, error)
+	// unexplained has the lines of the copies that were dropped in favour of a message that peek did not find, by that
+	// message's id. If a later line has this id, it was a different message.
+	unexplained map[string][]int
+
 	kind, name string                             // "queue" or "topic", and its name
 	maxSize    func(context.Context) (int, error) // the same as Input.maxSize
 
@@ -224,7 +230,7 @@ func (s *sender) sendRequests(ctx context.Context, all [][]inputMessage) error {
 		}
 		result, err := s.send(ctx, some)
 		if err == nil {
-			s.noteDuplicates(some, result)
+			s.noteDuplicates(ctx, some, result)
 			s.sent += len(some)
 			if err := s.print(result); err != nil {
 				return err
