@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/hours"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -38,8 +39,8 @@ func Usage(a *app.App) *cobra.Command {
 	f := cmd.Flags()
 	hour, day := f.Bool("hour", false, "show one row of usage for each hour (the default)"), f.Bool("day", false, "a row for each day")
 	by := f.String("by", "queue", "group the rows by queue (including topics and subscriptions) or by account")
-	from := f.String("since", "24h", "show usage only for hours that begin at this `TIME` or later: a timestamp, or a duration ago such as 2h")
-	to := f.String("until", "", "show usage only for hours that begin before this `TIME`")
+	from := f.String("since", "24h", "start with the hour that contains this `TIME`: a timestamp, or a duration ago")
+	to := f.String("until", "", "end at this `TIME`; a time in the past is rounded down to the hour")
 	account := f.String("account", "", "show only the usage of this `ACCOUNT`, by name or number")
 	prices := f.String("prices", "", "`FILE` with prices, in YAML")
 	cmd.MarkFlagsMutuallyExclusive("hour", "day")
@@ -54,15 +55,9 @@ func Usage(a *app.App) *cobra.Command {
 		if *day && !*hour {
 			ask.Set("per", "day")
 		}
-		now := o.Now()
-		for _, t := range []struct{ flag, parameter, text string }{{"since", "from", *from}, {"until", "to", *to}} {
-			if t.text != "" {
-				at, err := flagvalue.ParseTime(t.flag, t.text, now)
-				if err != nil {
-					return err
-				}
-				ask.Set(t.parameter, at.UTC().Format(time.RFC3339))
-			}
+		period, err := setUsagePeriod(ask, *from, *to, o.Now())
+		if err != nil {
+			return err
 		}
 		book, err := readPrices(cmd.Context(), a, *prices)
 		if err != nil {
@@ -72,9 +67,36 @@ func Usage(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		rowsHidePeriod := *day || *to != ""
+		if rowsHidePeriod && a.Output != "json" && a.Output != "csv" {
+			a.PrintProgress(period)
+		}
 		return showUsage(a, usage, book, *by == "account")
 	}
 	return cmd
+}
+
+// setUsagePeriod adds the whole hours for --since and --until to a request, and describes them. Either may be empty.
+func setUsagePeriod(ask url.Values, since, until string, now time.Time) (description string, err error) {
+	from, to := time.Unix(0, 0), now
+	if since != "" {
+		from, err = flagvalue.ParseTime("since", since, now)
+	}
+	if err == nil && until != "" {
+		to, err = flagvalue.ParseTime("until", until, now)
+	}
+	if err != nil {
+		return "", err
+	}
+	from, to = hours.Of(from, to, now)
+	start, end := from.UTC().Format(time.RFC3339), to.UTC().Format(time.RFC3339)
+	if since != "" {
+		ask.Set("from", start)
+	}
+	if until != "" {
+		ask.Set("to", end)
+	}
+	return "usage is recorded by the hour; this report covers " + start + " to " + end, nil
 }
 
 // usageView is the JSON form of a usage row.
