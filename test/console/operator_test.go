@@ -154,7 +154,7 @@ func TestTopicLifecycle(t *testing.T) {
 	_, page = s.post("topic/orders", "do", "resume", "subscription", "to-paid")
 	require.Contains(t, page, `value="pause"`)
 	_, page = s.post("topic/orders", "do", "test", "subscription", "to-paid")
-	require.Contains(t, page, "The test message was accepted")
+	require.Contains(t, page, "The queue exists. No test message")
 	status, page = s.post("topic/orders/delete", "confirm", "orders")
 	require.Equal(t, 409, status)
 	require.Contains(t, page, api.ErrTopicInUse.Text)

@@ -4,10 +4,12 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/observe/alarm"
 )
 
 func (v *pageRequest) accountAlarms() (list []api.Alarm, err error) {
@@ -33,6 +35,38 @@ type alarmsPage struct {
 	adminapi.Alarms
 	Paging
 	Kinds []api.ChannelKind
+
+	OfOperators map[uint64]bool // the IDs of the alarms of the operators' rules, if the user is no operator
+}
+
+// SilencedUntil returns the end of the last silence that covers an alarm, or the zero time.
+func (p *alarmsPage) SilencedUntil(a api.Alarm) (until time.Time) {
+	for _, s := range p.Silences {
+		coversRule := !p.OfOperators[a.ID] && (s.Rule == "" || s.Rule == a.Rule)
+		if coversRule && alarm.Selects(s.Account, s.Match, &a.Subject) && s.Until.After(until) {
+			until = s.Until
+		}
+	}
+	return until
+}
+
+// HasRule reports whether the user has a rule with this name.
+func (p *alarmsPage) HasRule(name string) bool {
+	return slices.ContainsFunc(p.Rules, func(r adminapi.AlarmRule) bool { return r.Name == name })
+}
+
+// alarmsOfOperators returns the IDs of the account's alarms that only an operator can silence.
+func (v *pageRequest) alarmsOfOperators() map[uint64]bool {
+	ids := map[uint64]bool{}
+	if v.operator != nil {
+		return ids
+	}
+	for _, a := range v.config.Monitor.ActiveAlarms() {
+		if a.Account == v.Account && api.OwnerOfName(a.Rule) == "" {
+			ids[a.ID] = true
+		}
+	}
+	return ids
 }
 
 // Advice returns the advice text of a rule.
@@ -76,7 +110,8 @@ func alarmSetup(name, command string) handler {
 		}
 		v.Commands = []string{command}
 		kinds := slices.DeleteFunc(slices.Clone(api.ChannelKinds), func(k api.ChannelKind) bool { return k == api.ChannelHeartbeat && v.operator == nil })
-		return v.renderPage(name, v.t("menu.alarms"), &alarmsPage{all, newPaging(page, len(all.Active), all.Total), kinds})
+		data := &alarmsPage{all, newPaging(page, len(all.Active), all.Total), kinds, v.alarmsOfOperators()}
+		return v.renderPage(name, v.t("menu.alarms"), data)
 	}
 }
 

@@ -15,6 +15,7 @@ type consumersPage struct {
 	Consumers []*consumer // the consumer that has held a message longest comes first
 	Held      []inFlightMessage
 	Next      string
+	Retrying  bool // some in-flight messages are not in Held, because they only wait for a retry
 }
 
 // inFlightMessage is a locked message with its receiver. By and Since are zero if the message has no trace.
@@ -34,11 +35,15 @@ type consumer struct {
 
 func (v *pageRequest) consumers(q *queueHead) error {
 	from, _ := v.position() // without a valid position, start at the head
-	f, err := v.scan(q.Name, api.Peek{State: api.StateLocked, From: from}, pageSize, nil)
+	retrying := false
+	f, err := v.scan(q.Name, api.Peek{State: api.StateLocked, From: from}, pageSize, func(m *peekedMessage) bool {
+		retrying = retrying || m.Retrying
+		return !m.Retrying
+	})
 	if err != nil {
 		return err
 	}
-	data := &consumersPage{Load: v.load(q), Next: f.Next}
+	data := &consumersPage{Load: v.load(q), Next: f.Next, Retrying: retrying}
 	begun := clock.Instant(v.config.Clock)
 	for _, m := range f.Messages {
 		item := inFlightMessage{peekedMessage: m}

@@ -59,6 +59,14 @@ func (v *pageRequest) filterValues() url.Values {
 	return values
 }
 
+// FiltersDeadLetters reports whether the page's time filters apply to dead letters, which they select by the time of
+// dead-lettering.
+func (v *pageRequest) FiltersDeadLetters() bool {
+	_, listsDeadLetters := v.Data.(*deadLettersPage)
+	q, ofQueue := v.Head.(*queueHead)
+	return listsDeadLetters || (ofQueue && v.IsDeadLetterQueue(q.Queue))
+}
+
 // deadLetterFilter adds the filters for dead letters to look.
 func (v *pageRequest) deadLetterFilter(look *api.Peek) error {
 	dead := api.DeadLetterFilter{Cause: api.Cause(v.formValue("cause"))}

@@ -201,6 +201,9 @@ func (v *pageRequest) startJob(q *queueHead) error {
 	if err := v.startJobs(q.Name, *order, filters); err != nil {
 		return err
 	}
+	if len(filters) > 1 {
+		v.warn(v.t("dead.severalJobs", len(filters)))
+	}
 	return v.redirectDone("started", "queue/"+q.Name+"/jobs")
 }
 

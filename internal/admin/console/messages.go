@@ -43,7 +43,20 @@ func (s peekedMessage) Position() string { return positionText(&s.At) }
 
 // DeadLetter reports whether the message is ready in the dead-letter queue to which it was moved.
 func (s peekedMessage) DeadLetter() bool {
-	return s.State == api.StateReady && s.Source != nil && s.Source.Queue != 0 && s.Source.Since.IsZero()
+	return s.State == api.StateReady && s.DeadLettered()
+}
+
+// DeadLettered reports whether Enqueued is the time at which the message was dead-lettered, whatever its state is.
+func (s peekedMessage) DeadLettered() bool {
+	return s.Source != nil && s.Source.Queue != 0 && s.Source.Since.IsZero()
+}
+
+// Sent returns when the message was sent; for a dead letter, to its source.
+func (s peekedMessage) Sent() time.Time {
+	if s.DeadLettered() {
+		return s.Source.Enqueued
+	}
+	return s.Enqueued
 }
 
 // Details returns the text form of the message's attributes.

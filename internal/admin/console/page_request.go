@@ -145,6 +145,14 @@ func requireAccountKey(do func(*pageRequest)) func(*pageRequest) {
 // callTimeout limits a call to the cluster, so that the page arrives before the user gives up.
 const callTimeout = 8 * time.Second
 
+// timeoutOf returns the time limit of an action. A test delivery waits for the endpoint for up to 20 s.
+func timeoutOf(do frontend.Action) time.Duration {
+	if do == frontend.TestSubscription {
+		return 20*time.Second + callTimeout
+	}
+	return callTimeout
+}
+
 // Denied returns the reason why the user may not perform an action on a queue, a topic or TOPIC/SUBSCRIPTION, or "" if they may. The
 // check is not audited, because the user has not attempted the action.
 func (v *pageRequest) Denied(action, on string) string {
@@ -178,7 +186,7 @@ func (v *pageRequest) authorizedCall(do frontend.Action, on string, run func(con
 			return v.config.Backend.Advise(to, full)
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), callTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), timeoutOf(do))
 	defer cancel()
 	err := run(ctx, to)
 	if !v.Live && !onlyReads.MatchString(do.String()) && (err == nil || api.EffectOf(err) != api.EffectNone) {
@@ -261,6 +269,8 @@ func (v *pageRequest) showError(err error) {
 		status, key = http.StatusNotFound, "error.noSubscription"
 	case refusal.Is(api.ErrUpgradePending):
 		status, key = http.StatusConflict, "error.notYet"
+	case refusal.Is(api.ErrThrottled) && refusal.Reason == "rate_quota":
+		status, key = http.StatusTooManyRequests, "error.quota"
 	case refusal.Is(api.ErrThrottled):
 		status, key = http.StatusServiceUnavailable, "error.busy"
 	case internal:

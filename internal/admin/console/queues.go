@@ -53,6 +53,14 @@ func (v *pageRequest) DeadLettersOf(load api.QueueLoad) int64 {
 	return load.Dead
 }
 
+// SharesDeadLetters reports whether the result of DeadLettersOf may include the dead letters of other sources.
+func (v *pageRequest) SharesDeadLetters(load api.QueueLoad) bool {
+	if load.Queue == nil || load.Dead == 0 || v.IsDeadLetterQueue(load.Queue) {
+		return false
+	}
+	return v.config.Monitor.CountDeadLetterSources(load.Queue.Attributes.DeadLetter.Queue) > 1
+}
+
 func (v *pageRequest) queues() (err error) {
 	data := &queueList{Search: v.formValue("search"), Sort: v.formValue("sort"), Columns: api.LoadSortKeys}
 	if !slices.Contains(api.LoadSortKeys, data.Sort) {

@@ -24,6 +24,9 @@ func (v *pageRequest) receive(q *queueHead) error {
 	}
 	reply, err := v.callAndWait(frontend.ReceiveMessage, q.Name, &api.Receive{Max: 1, Wait: time.Second})
 	if errors.Is(err, api.ErrNoMessage) || err == nil && len(reply.Messages) == 0 {
+		if q.Attributes.Paused {
+			return v.localizedError("receive.paused")
+		}
 		return v.localizedError("receive.none")
 	} else if err != nil {
 		return err
@@ -54,6 +57,8 @@ func (v *pageRequest) finishMessage(q *queueHead) error {
 		err = errorOf(cmp.Or(reply.Errors...))
 	}
 	switch {
+	case errors.Is(err, api.ErrHandleInvalid):
+		return v.localizedError("receive.tooLate")
 	case err != nil:
 		return err
 	case v.formValue("first") != "":

@@ -35,6 +35,10 @@ func (v *pageRequest) queueForm(q *api.Queue) *form {
 		if q.ID == 0 && item.Name == "dedupWindowSeconds" {
 			item.Now = "" // the default depends on the queue's type, and 0 is a choice
 		}
+		if q.ID == 0 && item.Name == "dedupIdOptional" { // see KeepDeduplication
+			item.Now = ""
+			item.Options = append([]option{{"", v.t("settings.dedupIdDefault")}}, item.Options...)
+		}
 	}
 	return v.form(section(v.t("tab.messages"), api.GeneralSection), group{v.t("load.dead"), []*field{target, receives, age}},
 		groups, section(v.t("tab.transactions"), api.TransactionSection), v.sitePolicy(a.Site.Mode),

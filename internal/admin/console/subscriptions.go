@@ -26,6 +26,12 @@ func (r subscriptionRow) LacksQueue() bool {
 	return slices.Contains(r.Problems, api.ProblemQueueMissing)
 }
 
+// ReplayObstacles returns the problems that can hold up a replay. The others concern messages that it has passed.
+func (r subscriptionRow) ReplayObstacles() []api.Problem {
+	harmless := []api.Problem{api.ProblemFailed, api.ProblemLost, api.ProblemQueuePaused, api.ProblemQueueBlocked}
+	return slices.DeleteFunc(slices.Clone(r.Problems), func(p api.Problem) bool { return slices.Contains(harmless, p) })
+}
+
 // runningReplay returns nil if no replay runs.
 func (r subscriptionRow) runningReplay() *api.ReplayStatus {
 	if replay := r.Push.Status.Replay; replay != nil && replay.State == api.ReplayRunning {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/hours"
 )
 
 // usagePage shows the usage of queues, topics or accounts, sorted by descending number of requests.
@@ -18,6 +19,8 @@ type usagePage struct {
 	By    string // account or queue
 	Rows  []adminapi.UsageRow
 	Sum   api.Counts
+
+	From, To time.Time // the period that the figures cover
 }
 
 func (v *pageRequest) usage() error {
@@ -31,7 +34,8 @@ func (v *pageRequest) usage() error {
 		v.Bad, back = v.t("bad.span"), 7*24*time.Hour
 	}
 	now := v.config.Clock.Now().UTC()
-	ask := url.Values{"from": {now.Add(-back).Format(time.RFC3339)}, "to": {now.Format(time.RFC3339)}, "per": {"day"}, "by": {data.By}}
+	data.From, data.To = hours.Of(now.Add(-back), now, now)
+	ask := url.Values{"from": {data.From.Format(time.RFC3339)}, "per": {"day"}, "by": {data.By}}
 	usage, err := adminapi.GetUsage.Call(v.r.Context(), v.admin(), ask)
 	if err != nil {
 		return err

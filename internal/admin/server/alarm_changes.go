@@ -56,8 +56,26 @@ func alarmWarnings(o alarmOwner, command meta.AlarmCommand) (list []string) {
 		}) {
 			list = append(list, "the silence matches nothing that exists now; check its rule, account and name patterns")
 		}
+		if missesOperatorsAlarms(o, &c.Silence) {
+			list = append(list, "the silence does not apply to the operators' rules; ask an operator to silence those")
+		}
 	}
 	return list
+}
+
+// missesOperatorsAlarms reports whether an account's silence seems to select alarms that the operators' rules raise.
+func missesOperatorsAlarms(o alarmOwner, s *api.Silence) bool {
+	if o.number == "" {
+		return false
+	}
+	if !slices.Contains(o.table.AlarmOwners(), o.number) { // all of the account's alarms are of that kind
+		return true
+	}
+	rule := api.PlainName(s.Rule)
+	return slices.ContainsFunc(monitor.ActiveOf(o.table, o.number), func(a *api.Alarm) bool {
+		named := rule == "" || rule == a.Rule
+		return api.OwnerOfName(a.Rule) == "" && named && alarm.Selects(s.Account, s.Match, &a.Subject)
+	})
 }
 
 // alarmCommand validates a change and converts it to a metadata command. Validating here lets the errors give advice.

@@ -78,3 +78,9 @@ func (m *Monitor) ActiveAlarms() []*api.Alarm {
 func (m *Monitor) IsDeadLetterQueue(id api.QueueID) bool {
 	return m.cfg.Meta.Table().IsDeadLetterQueue(id)
 }
+
+// CountDeadLetterSources returns how many queues and subscriptions send their dead letters to the queue.
+func (m *Monitor) CountDeadLetterSources(id api.QueueID) int {
+	table := m.cfg.Meta.Table()
+	return len(table.Sources(id)) + len(table.SubscriptionsUsing(id))
+}
