@@ -82,11 +82,30 @@ func TestResponseHasNoCredentials(t *testing.T) {
 			func(*http.Request) string { return strings.Repeat(".", 253) + long }, strings.Repeat(".", 253) + "***",
 		},
 		"cut by the endpoint": {func(*http.Request) string { return long[:20] + "..." }, "***..."},
-		"long":                {func(*http.Request) string { return long[99:] }, long[99 : 99+api.MaxFailure]},
+		"long": {
+			func(*http.Request) string { return strings.Repeat("x", 3000) }, strings.Repeat("x", api.MaxFailure),
+		},
 	} {
 		d := delivery("http://shop:pass%40word1@8.8.8.8/in?order=17&token=t%2Bken", api.FormatJSON)
 		d.Subscription.Push.Secret = "the push secret"
 		d.Subscription.Push.Headers = api.NewTextMap(map[string]string{"X-Auth": `Bearer a/b"cdef`, "X-Key": long})
 		require.Equal(t, test.want, failWith(t, guard.Config{}, d, test.respond).Response, name)
+	}
+}
+
+func TestResponseHasNoPartOfAHiddenHeader(t *testing.T) {
+	for header, part := range map[string]string{
+		`Token token="TOKENSECRET22"`:      "TOKENSECRET22",
+		`Token token="s3-c4", nonce="abc"`: "s3-c4",
+		`shop:pw123`:                       "pw123",
+		`{"key":"pw123"}`:                  "pw123",
+		`pw123; version=2`:                 "pw123",
+		`sk_live_pw123`:                    "pw123",
+		`session=a%2Fb%2Fc`:                "a/b/c",
+		`0123456789abcdefghij`:             "6789abcdef",
+	} {
+		subscription := delivery("http://shop.test/", api.FormatJSON).Subscription
+		subscription.Push.Headers = api.NewTextMap(map[string]string{"Authorization": header})
+		require.Equal(t, "bad token ***.", excerpt("bad token "+part+".", secretsOf(subscription, nil)), header)
 	}
 }
