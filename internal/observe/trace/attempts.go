@@ -38,6 +38,7 @@ func (x *Index) Attempts(q Query) api.AttemptList {
 			break
 		}
 	}
+	s.noteGap(known > 0) // the oldest traces are missing, as after a restore
 	return s.found
 }
 

@@ -110,3 +110,15 @@ func TestResponsesAreErasedLikeReasons(t *testing.T) {
 	page := r.attempts(api.AttemptFailed, api.AttemptPosition{}, 1)
 	require.Equal(t, []string{"status 500", ""}, []string{page.Attempts[0].Answer, page.Attempts[0].Response})
 }
+
+func TestAttemptsAreIncompleteAfterARestore(t *testing.T) {
+	r := newReplica()
+	require.False(t, r.attempts("", api.AttemptPosition{}, 100).Incomplete)
+	r.applied = 100 // the restored state has no traces
+	require.True(t, r.attempts("", api.AttemptPosition{}, 100).Incomplete)
+	r.pushRounds(2)
+	require.False(t, r.attempts("", api.AttemptPosition{}, 2).Incomplete, "the restore is older than the page")
+	require.True(t, r.attempts("", api.AttemptPosition{}, 100).Incomplete)
+	newer := &api.AttemptQuery{Shard: pushShard, Max: 100, Since: 10 * 106}
+	require.False(t, r.Attempts(Query{Applied: r.applied, Attempts: newer}).Incomplete, "it is a later subscription")
+}
