@@ -15,7 +15,7 @@ type FailedOptions struct {
 
 // RedriveFailed makes a subscription deliver its failed messages again, in the order of each group. It returns their
 // number. It may need many requests: after an error, at least that number were redriven, and another call takes the rest.
-// It also makes all waiting retries of the subscription due now.
+// Without filters, it also makes all waiting retries of the subscription due now.
 //
 // It is an extension of cmq, and needs HTTP.
 func (t *Topic) RedriveFailed(ctx context.Context, subscription string, o FailedOptions) (int64, error) {

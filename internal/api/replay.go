@@ -64,7 +64,8 @@ func (t *Topic) CheckResend(s *Subscription) *Error {
 		return ErrUnsupported("the subscription gets no messages until the owner of the endpoint confirms it")
 	case s.InOrder() && s.Protocol != ProtocolQueue:
 		return ErrUnsupported("the subscription delivers one message at a time, because it is ordered or has the " +
-			"strategy backoff, so a resent message could hold back all others; rewind it instead")
+			"strategy backoff, so a resent message could hold back all others; rewind it to the message's publish " +
+			"time instead, which repeats all later messages too: cmq subscription rewind TOPIC NAME --to TIME")
 	}
 	return nil
 }

@@ -12,14 +12,20 @@ type FailedChange struct {
 	Delete    bool
 	CountOnly bool     // check the permissions and count the messages, but change nothing
 	Filter    api.Peek // its filters, and From
+
+	// Hurry also makes all waiting retries due. It is for a redrive whose user has selected nothing; see SelectsFailed.
+	Hurry bool
 }
 
+// SelectsFailed reports whether a filter may leave out some failed messages.
+func SelectsFailed(look *api.Peek) bool { return look.Searches() || look.Since != 0 || look.Until != 0 }
+
 // ChangeFailed executes the next part of a change. The caller continues from the result's Next until that is nil. Each
-// part is atomic and takes only messages that are failed then, so an interrupted change can be run again. The
-// first part of a redrive also makes the waiting retries due.
+// part is atomic and takes only messages that are failed then, so an interrupted change can be run again. Only
+// the first part hurries retries.
 func (b *Backend) ChangeFailed(ctx context.Context, t Target, c FailedChange) (api.FailedChanged, error) {
 	done, err := b.changeFailedPart(ctx, t, c)
-	if err != nil || c.Delete || c.CountOnly || c.Filter.From != nil {
+	if err != nil || !c.Hurry || c.CountOnly || c.Filter.From != nil {
 		return done, err
 	}
 	shard, err := b.failedShard(ctx, &t)
@@ -45,7 +51,7 @@ func (b *Backend) changeFailedPart(ctx context.Context, t Target, c FailedChange
 		return done, err
 	}
 	switch look := c.Filter; {
-	case look.Searches() || look.Since != 0 || look.Until != 0 || (c.CountOnly && look.From != nil):
+	case SelectsFailed(&look) || (c.CountOnly && look.From != nil):
 		call.Spans, done.Next, err = b.findFailed(ctx, &t, shard, look)
 		done.Messages = int64(len(call.Spans))
 		if err != nil || c.CountOnly || done.Messages == 0 {

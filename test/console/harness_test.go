@@ -3,6 +3,7 @@
 package console_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"html"
 	"io"
@@ -63,7 +64,7 @@ func openCluster(t testing.TB, size int, change ...func(*node.Options)) *testCon
 		require.NoError(t, err)
 		defer answer.Body.Close()
 		require.NoError(t, json.NewDecoder(answer.Body).Decode(&levels))
-		return levels.Level == api.NewestLevel && len(levels.Behind) == 0
+		return levels.Level == cmp.Or(first.TestServer.InitialLevel, api.NewestLevel) && len(levels.Behind) == 0
 	}, waitTimeout, time.Millisecond)
 	return s
 }

@@ -70,7 +70,20 @@ func (v *pageRequest) changeDeliveries(t *topicHead) error {
 	if err := v.applySubscription(name, api.SubscriptionSettings{Paused: new(false)}); err != nil {
 		return err
 	}
-	return v.redirectDone("hurried", pagePath(name)+"/deliveries")
+	return v.redirectDone(v.doneAfterHurry(t.Sub.Subscription, "hurried"), pagePath(name)+"/deliveries")
+}
+
+// retriesNeedUpgrade reports whether the subscription pushes, and the feature level is too low to hurry its retries.
+func (v *pageRequest) retriesNeedUpgrade(s *api.Subscription) bool {
+	return s.Protocol != api.ProtocolQueue && v.config.Backend.SharedLevel() < api.FeatureDeliveryTools
+}
+
+// doneAfterHurry returns the success message of a resume or a new URL. It is usual, unless retries keep their times.
+func (v *pageRequest) doneAfterHurry(s *api.Subscription, usual string) string {
+	if v.retriesNeedUpgrade(s) {
+		return "retriesNeedUpgrade"
+	}
+	return usual
 }
 
 // resendToSubscription resends the message that the form names, after a confirmation, and then opens the page next.
@@ -85,6 +98,11 @@ func (v *pageRequest) resendToSubscription(t *topicHead, next string) error {
 		Says: []string{v.t("deliveries.resendSays", text)}, Command: t.command("resend") + " " + text,
 		Why: v.CannotResend(t), Harmless: true,
 	}
+	done := "queued"
+	if t.Sub.Push.Paused {
+		c.Says = append(c.Says, v.t("retries.paused"))
+		done = "waitsForResume"
+	}
 	if !v.confirmed(c) {
 		return nil
 	}
@@ -94,5 +112,5 @@ func (v *pageRequest) resendToSubscription(t *topicHead, next string) error {
 	if err := v.authorizedCall(frontend.SetSubscriptionAttributes, t.SubscriptionPath(), resend); err != nil {
 		return err
 	}
-	return v.redirectDone("queued", next)
+	return v.redirectDone(done, next)
 }

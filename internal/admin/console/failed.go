@@ -84,10 +84,14 @@ func (v *pageRequest) changeFailed(t *topicHead) error {
 	if !known {
 		return api.ErrParameters
 	}
+	hurry := do == "redrive" && !frontend.SelectsFailed(&look)
 	if len(look.IDs) == 0 {
-		flags += v.endSelection(&look, func() time.Time { return v.newestFailed(name, look) })
+		end := v.endSelection(&look, func() time.Time { return v.newestFailed(name, look) })
+		if !hurry { // with this flag, the command would leave the waiting retries alone
+			flags += end
+		}
 	}
-	change := frontend.FailedChange{Delete: do == "delete", CountOnly: true, Filter: look}
+	change := frontend.FailedChange{Delete: do == "delete", CountOnly: true, Filter: look, Hurry: hurry}
 	n, err := v.applyFailedChange(name, change)
 	if err != nil {
 		return err
@@ -95,6 +99,9 @@ func (v *pageRequest) changeFailed(t *topicHead) error {
 	c := &confirmation{
 		Title: t.subscriptionTitle() + " · " + v.t("failed."+verb), Button: v.t("failed." + verb),
 		Says: []string{v.t("failedAbout."+verb, n)}, Command: t.command(verb) + flags, Harmless: !change.Delete,
+	}
+	if !change.Delete {
+		c.Says = append(c.Says, v.effectsOfRedrive(t.Sub.Subscription, hurry)...)
 	}
 	c.selects(n)
 	if !v.confirming() && v.Denied("PeekSubscriptionMessage", name) == "" {
@@ -108,7 +115,28 @@ func (v *pageRequest) changeFailed(t *topicHead) error {
 	if _, err := v.applyFailedChange(name, change); err != nil {
 		return err
 	}
-	return v.redirectDone("access", pagePath(name)+"/failed-messages")
+	done := "access"
+	if !change.Delete && t.Sub.Push.Paused {
+		done = "waitsForResume"
+	}
+	return v.redirectDone(done, pagePath(name)+"/failed-messages")
+}
+
+// effectsOfRedrive says what happens to the waiting retries, and whether a pause holds the messages back.
+func (v *pageRequest) effectsOfRedrive(s *api.Subscription, hurry bool) (says []string) {
+	switch {
+	case s.Protocol == api.ProtocolQueue:
+	case v.retriesNeedUpgrade(s):
+		says = append(says, v.t("retries.needUpgrade"))
+	case hurry:
+		says = append(says, v.t("retries.due"))
+	default:
+		says = append(says, v.t("retries.notSelected"))
+	}
+	if s.Push.Paused {
+		says = append(says, v.t("retries.paused"))
+	}
+	return says
 }
 
 // newestFailed returns the publish time of the newest failed message that matches look, or the present if that is

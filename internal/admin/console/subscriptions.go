@@ -275,7 +275,7 @@ func (v *pageRequest) setSubscription(t *topicHead) error {
 		if err := v.applySubscription(name, api.SubscriptionSettings{Paused: new(false)}); err != nil {
 			return err
 		}
-		return v.redirectDone("access", pagePath(name))
+		return v.redirectDone(v.doneAfterHurry(t.Sub.Subscription, "access"), pagePath(name))
 	}
 	s, err := v.subscriptionNamed(t, v.r.PathValue("subscription"))
 	if err != nil {
@@ -309,7 +309,11 @@ func (v *pageRequest) setSubscription(t *topicHead) error {
 		if err != nil {
 			return err
 		}
-		return v.redirectDone("changed", "topic/"+t.Name)
+		done := "changed"
+		if settings.NewEndpoint != nil || (settings.Paused != nil && !*settings.Paused) {
+			done = v.doneAfterHurry(s.Subscription, done)
+		}
+		return v.redirectDone(done, "topic/"+t.Name)
 	})
 }
 
@@ -366,6 +370,7 @@ func (v *pageRequest) changeSubscription(t *topicHead) error {
 	if err != nil {
 		return err
 	}
+	done := "access"
 	switch name, do := t.Name+"/"+s.Name, v.formValue("do"); do {
 	case "test":
 		return v.authorizedCall(frontend.TestSubscription, name, func(ctx context.Context, to frontend.Target) error {
@@ -383,11 +388,14 @@ func (v *pageRequest) changeSubscription(t *topicHead) error {
 		err = v.authorizedCall(frontend.Unsubscribe, name, v.config.Backend.Unsubscribe)
 	case "pause", "resume":
 		err = v.applySubscription(name, api.SubscriptionSettings{Paused: new(do == "pause")})
+		if do == "resume" {
+			done = v.doneAfterHurry(s.Subscription, done)
+		}
 	default:
 		err = api.ErrParameters
 	}
 	if err != nil {
 		return err
 	}
-	return v.redirectDone("access", "topic/"+t.Name)
+	return v.redirectDone(done, "topic/"+t.Name)
 }

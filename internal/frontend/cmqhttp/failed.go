@@ -26,6 +26,7 @@ func (c *call) changeFailed(ctx context.Context, subscription frontend.Target, m
 		return api.ErrUnsupported("failedMessages and msgId cannot be used together; use msgIds")
 	}
 	change := frontend.FailedChange{Delete: look.State == api.StateDeleted, CountOnly: mode == "count", Filter: look}
+	change.Hurry = !change.Delete && !frontend.SelectsFailed(&look)
 	done, err := c.backend().ChangeFailed(ctx, subscription, change)
 	if err != nil {
 		return err

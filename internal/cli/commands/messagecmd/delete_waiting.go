@@ -158,7 +158,8 @@ func formatCutoff(result client.WaitingResult) string {
 }
 
 func showWaiting(a *app.App, label string, result client.WaitingResult, dryRun bool) error {
-	view := waitingView{failedView{"deleted", result.Messages, dryRun, 0}, result.Until.UTC(), result.SkipsUnread}
+	deleted := failedView{Result: "deleted", Messages: result.Messages, DryRun: dryRun}
+	view := waitingView{deleted, result.Until.UTC(), result.SkipsUnread}
 	rows := [][]string{{label, fmt.Sprint(result.Messages)}, {"published before", formatCutoff(result)}}
 	if result.SkipsUnread {
 		rows = append(rows, []string{"also, not counted", "the part of the group that the replay has not read yet"})

@@ -16,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/notice"
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
@@ -195,7 +196,8 @@ func subscriptionRedrive(a *app.App) *cobra.Command {
 		Use: "redrive TOPIC NAME", Short: "deliver the failed messages again, and retry the waiting ones now",
 		Long: "Makes the subscription deliver its failed messages again, in the order of each group. They keep their ids and publish times,\n" +
 			"and their attempts are counted anew. The command does not wait for the deliveries.\n" +
-			"It also makes all waiting retries due now. Such an early attempt does not count if it fails." + failedHelp,
+			"Unless flags select messages, it also makes all waiting retries due now.\n" +
+			"Such an early attempt does not count if it fails." + failedHelp,
 	})
 }
 
@@ -250,6 +252,8 @@ type failedView struct {
 	Messages int64  `json:"messages"`
 	DryRun   bool   `json:"dryRun,omitempty"`
 	Hurried  int64  `json:"hurried,omitempty"`
+
+	WouldHurry bool `json:"wouldHurry,omitempty"` // of a dry run: all waiting retries would become due
 }
 
 func (r *failedRunner) changeAll(ctx context.Context, a *app.App, t *client.Topic, name string) error {
@@ -270,11 +274,26 @@ func (r *failedRunner) changeAll(ctx context.Context, a *app.App, t *client.Topi
 	if r.dryRun {
 		label = "failed messages that would be " + r.verb
 	}
-	if err := a.Show(failedView{r.verb, n, r.dryRun, hurried}, nil, [][]string{{label, fmt.Sprint(n)}}); err != nil {
+	view := failedView{Result: r.verb, Messages: n, DryRun: r.dryRun, Hurried: hurried}
+	at, _ := t.Subscription(ctx, name) // for optional notes
+	var notes []string
+	if r.verb == "redriven" {
+		var hurries bool
+		hurries, notes = r.effectOnRetries(ctx, t, name, at)
+		view.WouldHurry = hurries && r.dryRun
+	}
+	if err := a.Show(view, nil, [][]string{{label, fmt.Sprint(n)}}); err != nil {
 		return err
 	}
-	if hurried > 0 && a.Output != "json" {
+	switch {
+	case a.Output == "json":
+	case view.WouldHurry:
+		fmt.Fprintln(a.Stderr, "waiting retries that would be due now: all")
+	case hurried > 0:
 		fmt.Fprintln(a.Stderr, "waiting retries that are due now:", hurried)
+	}
+	for _, text := range notes {
+		fmt.Fprintln(a.Stderr, "cmq: "+text)
 	}
 	if r.verb == "deleted" && !r.dryRun && n > 0 {
 		noteHistory(ctx, a, t, name, "")
@@ -282,10 +301,32 @@ func (r *failedRunner) changeAll(ctx context.Context, a *app.App, t *client.Topi
 	if named := int64(len(r.namedIDs())); n < named {
 		return fmt.Errorf("only %d of the %d ids select a failed message; see what has happened to a message with: cmq trace ID", n, named)
 	}
-	if at, err := t.Subscription(ctx, name); err == nil { // an optional note
+	if at != nil {
 		noteDeadLetters(a, &at.Push)
 	}
 	return nil
+}
+
+// effectOnRetries reports whether the redrive makes waiting retries due, and what keeps messages waiting. at is nil if
+// the subscription cannot be read.
+func (r *failedRunner) effectOnRetries(
+	ctx context.Context, t *client.Topic, name string, at *client.SubscriptionAttributes,
+) (hurries bool, notes []string) {
+	o := &r.PeekOptions
+	selects := o.ID+o.IDs+o.Word+o.JSONPath+o.Header != "" || o.GroupID != nil || o.Dead != nil ||
+		!o.Since.IsZero() || !o.Until.IsZero()
+	if at == nil {
+		return !selects, nil
+	}
+	if notice.MayHaveRetries(at) {
+		notes = notice.RetriesNeedUpgrade(ctx, t, name, at)
+		if selects && notes == nil {
+			notes = append(notes, "waiting retries keep their times, because a selection takes only failed messages; "+
+				"without it, the command makes them all due now")
+		}
+		hurries = notes == nil
+	}
+	return hurries, append(notes, notice.Paused(t, name, at)...)
 }
 
 // showSample shows the first selected messages on standard error, because scripts read the count from standard output.

@@ -16,8 +16,15 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/notice"
 	"github.com/opencmq/cmq/internal/cli/output"
 )
+
+// deliveriesView is the JSON form of a client.DeliveryPage.
+type deliveriesView struct {
+	Complete   bool           `json:"complete"` // false: attempts may be missing, as in cmq trace
+	Deliveries []deliveryView `json:"deliveries"`
+}
 
 // deliveryView is the JSON form of a client.Delivery.
 type deliveryView struct {
@@ -110,7 +117,8 @@ func showDeliveries(a *app.App, found client.DeliveryPage) error {
 	responses := output.Map(views, func(v deliveryView) string { return v.Response })
 	header := []string{"time", "message", "attempt", "outcome", "status", "duration"}
 	header = addColumn(header, rows, "response", responses)
-	if err := a.Show(views, header, rows); err != nil {
+	view := deliveriesView{Complete: !found.Incomplete, Deliveries: append([]deliveryView{}, views...)}
+	if err := a.Show(view, header, rows); err != nil {
 		return err
 	}
 	lacksResponse := func(d client.Delivery) bool {
@@ -123,11 +131,12 @@ func showDeliveries(a *app.App, found client.DeliveryPage) error {
 	switch {
 	case found.Next != "":
 		fmt.Fprintln(a.Stderr, "there may be older attempts; continue with: --position", found.Next)
-	case len(views) == 0 && a.Output != "json":
+	case len(views) == 0 && !found.Incomplete && a.Output != "json":
 		fmt.Fprintln(a.Stderr, "the traces have no such attempt; they last for the topic's retention and one day")
 	}
 	if found.Incomplete {
-		fmt.Fprintln(a.Stderr, "cmq: warning: attempts may be missing, because some traces are gone or unreachable")
+		fmt.Fprintln(a.Stderr, "cmq: warning: attempts may be missing, because some traces are gone or unreachable; "+
+			"a restored backup has no traces")
 	}
 	return nil
 }
@@ -143,11 +152,22 @@ func subscriptionResend(a *app.App) *cobra.Command {
 			"The command does not wait for the delivery; see it with: cmq subscription deliveries",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-				if err := c.Topic(args[0]).Resend(ctx, args[1], args[2]); err != nil {
+				t := c.Topic(args[0])
+				if err := t.Resend(ctx, args[1], args[2]); err != nil {
 					return err
+				}
+				if at, err := t.Subscription(ctx, args[1]); err == nil { // an optional note
+					printNotices(a, notice.Paused(t, args[1], at))
 				}
 				return a.PrintDone("queued", args[2])
 			})
 		},
+	}
+}
+
+// noteUnhurriedRetries follows a resume or a new URL, and says why the waiting retries are not attempted now.
+func noteUnhurriedRetries(ctx context.Context, a *app.App, t *client.Topic, name string) {
+	if at, err := t.Subscription(ctx, name); err == nil { // an optional note
+		printNotices(a, slices.Concat(notice.RetriesNeedUpgrade(ctx, t, name, at), notice.Paused(t, name, at)))
 	}
 }

@@ -133,6 +133,9 @@ func subscriptionSet(a *app.App) *cobra.Command {
 				return err
 			}
 			printNotices(a, ofNewURL)
+			if s.NewEndpoint != "" || (s.Push.Paused != nil && !*s.Push.Paused) {
+				noteUnhurriedRetries(ctx, a, t, args[1])
+			}
 			filters := len(s.FilterTags)+len(s.BindingKeys)+len(s.FilterHeaders) > 0
 			if filters || s.Push.QueueDelay != nil || s.NotifyContentFormat != "" {
 				warnAboutSubscription(ctx, a, c, args[0], args[1])
@@ -442,7 +445,11 @@ func subscriptionDelete(a *app.App) *cobra.Command {
 
 func subscriptionPause(a *app.App, verb, short, done string, paused bool) *cobra.Command {
 	return onSubscription(a, verb, short, done, func(ctx context.Context, t *client.Topic, name string) error {
-		return t.SetSubscription(ctx, name, client.Subscription{Push: client.PushSettings{Paused: &paused}})
+		err := t.SetSubscription(ctx, name, client.Subscription{Push: client.PushSettings{Paused: &paused}})
+		if err == nil && !paused {
+			noteUnhurriedRetries(ctx, a, t, name)
+		}
+		return err
 	})
 }
 
