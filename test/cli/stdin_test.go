@@ -49,7 +49,7 @@ func TestInterruptEndsCommandsThatWaitForTyping(t *testing.T) {
 			require.Equal(t, exit.Interrupted, cli.Run(t.Context(), a, cli.StartNode, strings.Fields(line)), line)
 			require.Contains(t, errs.String(), prompt, line)
 			require.NotContains(t, errs.String(), "may or may not", line)
-			reads := []string{"", "GetTopicAttributes"} // the question says how many messages a rewind window has
+			reads := []string{"", "GetQueueAttributes", "GetTopicAttributes"} // the question names what would be lost
 			require.Contains(t, reads, f.last.Get("Action"), "%s: nothing is done with what was half typed", line)
 		}
 	}

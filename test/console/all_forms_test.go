@@ -229,6 +229,9 @@ func (s *furnished) load(which consoleForm) *htmlForm {
 	if f.values().Has("confirm") { // the page itself is a confirmation
 		f = s.confirmationIn(f, s.page(which.page))
 	}
+	if f.button().value == "resend" && f.values().Has("resend") {
+		f = f.fill("resend", path.Base(s.messages["failed"]))
+	}
 	if strings.HasSuffix(which.name, "Rewind to this message") {
 		f = f.fill("start", path.Base(s.messages["deleted"]))
 	}
