@@ -29,7 +29,10 @@ const (
 // secretsOf lists the credentials of a subscription, and the signatures among the headers of its request.
 func secretsOf(s *api.Subscription, h http.Header) []string {
 	parts := []string{s.SNS.UUID, s.SNS.Confirmation.Token, strings.TrimPrefix(s.Push.Secret, "whsec_")}
-	parts = slices.Concat(parts, s.Push.Secrets(), h[headerSignature], h["webhook-signature"])
+	parts = append(parts, s.Push.Secrets()...)
+	for _, name := range []string{headerSignature, "webhook-signature"} { // they are sent in lower case
+		parts = append(parts, h[name]...)
+	}
 	for _, value := range slices.Clone(parts) {
 		if encoded, isBasic := strings.CutPrefix(value, "Basic "); isBasic {
 			login, _ := base64.StdEncoding.DecodeString(encoded)
