@@ -275,7 +275,10 @@ func (v *visitor) take(name string, from place, got []delivery) {
 func (v *visitor) check(m *message, got *delivery) {
 	require.Equal(v.t, m.body(), got.body)
 	// A change of leader can lose the answer to a receive. The message then comes again when its lock ends, and that receive has counted.
-	if lostReceive := got.receives == m.Receives+2 && v.sumOfTerms() > v.terms; !lostReceive {
+	lostReceive := got.receives == m.Receives+2 && v.sumOfTerms() > v.terms
+	// The visitor resumes each subscription. A retry that still waits then repeats the last attempt's number.
+	hurried := got.receives == m.Receives && m.Receives > 0 && m.Handle == "" && strings.Contains(m.Place, "/")
+	if !lostReceive && !hurried {
 		require.Equal(v.t, m.Receives+1, got.receives, "%+v", m)
 	}
 	require.Equal(v.t, m.Tags, got.tags)
