@@ -203,6 +203,9 @@ func mentions(r *adminapi.AuditRecord, text string) bool {
 	if id, ok := api.ParseTemporaryID(r.Key); ok && id.BelongsTo(text) {
 		return true
 	}
+	if strings.Contains(strings.ToLower(r.CallerName()), strings.ToLower(text)) {
+		return true
+	}
 	record, quoted := bytes.ToLower(api.Payload(r)), bytes.ToLower(api.Payload(text))
 	return bytes.Contains(record, quoted[1:len(quoted)-1]) || bytes.Contains(record, bytes.ToLower([]byte(text)))
 }

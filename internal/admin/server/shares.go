@@ -68,7 +68,7 @@ func (h *accessHandlers) changeShare(ctx context.Context, c *adminapi.ShareChang
 	}
 	x := &api.Sharing{With: with.Number, Topic: c.Topic != "", Owner: owner.Number, Name: c.Queue + c.Topic}
 	x.Preset = strings.Join(slices.Compact(slices.Sorted(slices.Values(api.SplitPresets(c.Preset)))), ",")
-	x.As = cmp.Or(c.As, x.Name)
+	x.As = cmp.Or(c.As, strings.TrimSuffix(x.Name, ".fifo")) // the name of a share has no period
 	switch {
 	case c.Do == "share" && s.isOperator():
 		err = checkShare(table, x)

@@ -48,7 +48,8 @@ func shareChange(a *app.App, use, do, short, long string) *cobra.Command {
 		f.StringVar(&c.With, "with", "", "`ACCOUNT` that loses access, by name or number (default: an administrator's own account, or the first account)")
 	} else {
 		f.StringVar(&c.With, "with", "", "`ACCOUNT` that gets access, by name or number; an account administrator must give the number (required)")
-		f.StringVar(&c.As, "as", "", "name under which the other account sees the queue or topic (default: its name in the owning account)")
+		f.StringVar(&c.As, "as", "",
+			"name under which the other account sees the queue or topic (default: its own name, without .fifo)")
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if do == "share" && c.With == "" {
@@ -104,7 +105,8 @@ func shareAccept(a *app.App) *cobra.Command {
 	topic := f.Bool("topic", false, "NAME is a topic, not a queue")
 	f.StringVar(&c.Owner, "from", "", "number of the `ACCOUNT` that has made the offer (required)")
 	f.StringVar(&c.With, "account", "", "`ACCOUNT` that accepts, by name or number (default: an administrator's own account, or the first account)")
-	f.StringVar(&c.As, "as", "", "name under which the accepting account sees the queue or topic (default: its name in the owning account)")
+	f.StringVar(&c.As, "as", "",
+		"name under which the accepting account sees the queue or topic (default: its own name, without .fifo)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if c.Owner == "" {
 			return exit.Usagef("name the account that has made the offer, with --from ACCOUNT; see: cmq share list")
