@@ -24,7 +24,8 @@ func (n *Node) newConsole(backend *frontend.Backend) http.Handler {
 		Protocols: n.push.Protocols(), Endpoint: n.push.CheckEndpoint, Clock: n.clock,
 		Roles: n.roles, AnyKey: n.opt.substituteKey(), DevKey: n.opt.Key.ID, DevOperator: n.devOperator,
 		IdleTimeout: n.opt.ConsoleIdle, NoKeySignIn: n.opt.NoKeySignIn, Forms: n.forms,
-		CheckChange: func(c meta.Command) *api.Error { return n.meta.Table().Check(c) },
+		LastKnownKeys: n.keys,
+		CheckChange:   func(c meta.Command) *api.Error { return n.meta.Table().Check(c) },
 
 		PublicURL: n.opt.PublicURL, AWSNumber: func(account string) string { return n.awsServer.AWSNumber(account) },
 	})

@@ -199,7 +199,7 @@ func (s *furnished) allForms() (all []consoleForm) {
 		at := cmp.Or(s.messages[pages[i]], pages[i])
 		here, err := url.Parse("/console/" + at)
 		require.NoError(s.t, err)
-		for _, m := range addresses.FindAllStringSubmatch(s.page(at), -1) {
+		for _, m := range consoleAddresses(s.page(at)) {
 			there, err := here.Parse(html.UnescapeString(m[2]))
 			require.NoError(s.t, err)
 			path := strings.TrimPrefix(there.String(), "/console/")

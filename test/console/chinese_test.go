@@ -107,7 +107,7 @@ func TestChinesePagesHaveNoEnglish(t *testing.T) {
 		check(paths[i], page)
 		here, err := url.Parse(root + paths[i])
 		require.NoError(t, err)
-		for _, m := range addresses.FindAllStringSubmatch(page, -1) {
+		for _, m := range consoleAddresses(page) {
 			there, err := here.Parse(html.UnescapeString(m[2]))
 			require.NoError(t, err)
 			if m[1] == "href" && !known[there.Path] {

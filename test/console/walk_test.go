@@ -82,7 +82,7 @@ func TestEveryLink(t *testing.T) {
 		require.True(t, strings.Contains(page, `class="copy">cmq `) || strings.HasSuffix(paths[i], "/use"), "%s names no command", paths[i])
 		here, err := url.Parse(root + paths[i])
 		require.NoError(t, err)
-		for _, m := range addresses.FindAllStringSubmatch(page, -1) {
+		for _, m := range consoleAddresses(page) {
 			there, err := here.Parse(html.UnescapeString(m[2]))
 			require.NoError(t, err)
 			path, inside := strings.CutPrefix(there.String(), root)

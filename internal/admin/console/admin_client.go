@@ -14,7 +14,7 @@ func requireOperatorKey(do func(*pageRequest)) func(*pageRequest) {
 	return func(v *pageRequest) {
 		switch {
 		case v.starting():
-			v.showFailure(http.StatusServiceUnavailable, "error.starting", nil)
+			v.showNotReady()
 		case v.operator == nil:
 			v.askToSignIn(v.t("signin.needsOperator"))
 		default:

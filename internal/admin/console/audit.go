@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"net/url"
 	"strconv"
 	"strings"
@@ -61,7 +62,9 @@ func (v *pageRequest) showAudit(title, since, account, queue string) error {
 	query.Set("cursor", v.formValue("cursor"))
 	var err error
 	data.AuditPage, err = v.auditPage(from, query)
-	if err != nil {
+	if refusal, ok := errors.AsType[*adminapi.Error](err); ok && refusal.Code == adminapi.CodeNotFound {
+		v.Bad = v.errorText(err) // the form stays, so that the account can be corrected
+	} else if err != nil {
 		return err
 	}
 	return v.renderPage("audit", title, data)

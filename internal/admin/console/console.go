@@ -41,6 +41,8 @@ type Config struct {
 	DevOperator *api.AccessKey
 	DevKey      string
 
+	LastKnownKeys auth.Keys // Keys, even while they may be outdated; only for the page of an outage
+
 	IdleTimeout time.Duration // ends a session whose user opens no page; 0 for no limit
 	NoKeySignIn bool          // only single sign-on begins a session
 

@@ -1,12 +1,17 @@
 package console
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/opencmq/cmq/internal/api"
+)
 
 // Directory is implemented by a Config.Keys that knows the accounts and users. They are given by number, and may have been deleted.
 type Directory interface {
 	AccountName(account string) string // "" if it is unknown
 	UserName(user string) string       // "" if it is unknown
 	IsAdministrator(user string) bool
+	Grants(user string) []api.Grant
 }
 
 func (c *Console) isAdministrator(user string) bool {

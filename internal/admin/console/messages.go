@@ -201,7 +201,7 @@ func (v *pageRequest) filter() (look api.Peek, err error) {
 			look.Value = &value
 		}
 	}
-	if name, value, given := strings.Cut(v.formValue("header"), "="); name != "" || given {
+	if name, value, given := strings.Cut(v.headerFilter(), "="); name != "" || given {
 		look.Header = name
 		if name == "" {
 			return look, v.localizedError("bad.header")
@@ -223,6 +223,21 @@ func (v *pageRequest) filter() (look api.Peek, err error) {
 	return look, err
 }
 
+// headerFilter returns the filter for a header as NAME=VALUE. It also accepts the forms in which pages show headers:
+// NAME = VALUE and NAME:TYPE=VALUE.
+func (v *pageRequest) headerFilter() string {
+	text := v.formValue("header")
+	name, value, given := strings.Cut(text, "=")
+	if !given || api.ValidHeaderName(name) {
+		return text
+	}
+	if strings.HasSuffix(name, " ") {
+		value = strings.TrimPrefix(value, " ")
+	}
+	name, _, _ = strings.Cut(name, ":")
+	return strings.TrimSpace(name) + "=" + value
+}
+
 // unwraps reports whether the request's filter applies to the messages inside SNS envelopes.
 func (v *pageRequest) unwraps() bool {
 	return v.r.FormValue("search")+v.formValue("json")+v.formValue("header") != ""
@@ -235,7 +250,7 @@ func (v *pageRequest) filterFlags() string {
 		dead += " --no-error"
 	}
 	flags := dead + formatFlags("id", v.formValue("id"), "search", v.r.FormValue("search"), "json-path", v.jsonFilter(),
-		"header", v.formValue("header"), "since", v.timeFlag("since"), "until", v.timeFlag("until"))
+		"header", v.headerFilter(), "since", v.timeFlag("since"), "until", v.timeFlag("until"))
 	if v.unwraps() {
 		flags += " --unwrap"
 	}

@@ -43,7 +43,10 @@ func (v *pageRequest) node() error {
 	if err != nil {
 		return err
 	}
-	data.Report, data.NoStop = health.Node(data.Member.Node), v.whyCannotStop(data.Member.Node)
+	data.Report = health.Node(data.Member.Node)
+	if data.Member.Answers {
+		data.NoStop = v.whyCannotStop(data.Member.Node)
+	}
 	return v.renderPage("node", v.t("node.title", id), data)
 }
 

@@ -127,7 +127,7 @@ func requireAccountKey(do func(*pageRequest)) func(*pageRequest) {
 	return func(v *pageRequest) {
 		switch {
 		case v.starting():
-			v.showFailure(http.StatusServiceUnavailable, "error.starting", nil)
+			v.showNotReady()
 		case v.caller == nil && v.operator != nil:
 			v.askToSignIn(v.t("signin.needsMessages", keyHolder(v.Operator)))
 		case v.caller == nil:

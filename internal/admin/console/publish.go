@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -66,6 +67,9 @@ func (v *pageRequest) publish(t *topicHead) error {
 
 // preview shows which subscriptions match the message, using the same filter code as the replicas.
 func (v *pageRequest) preview(t *topicHead, p *api.Publication, headers api.PackedAttributes, body []byte) error {
+	if t.Hidden { // the result depends on the topic's settings
+		return errors.New(v.Denied("GetTopicAttributes", t.Name))
+	}
 	if t.ByKeys() && p.RoutingKey == "" {
 		return api.ErrRoutingKey
 	}

@@ -112,6 +112,10 @@ func (v *pageRequest) unencryptedNodes(stored api.TextMap) []string {
 }
 
 func (v *pageRequest) queue(q *queueHead) error {
+	if page := v.hiddenQueuePage(q.Name); q.Hidden && page != "" {
+		v.redirect(page)
+		return nil
+	}
 	if err := v.requireViewPermission(q); err != nil {
 		return err
 	}

@@ -90,9 +90,12 @@ func (v *pageRequest) find() error {
 	if api.LooksLikeAddress(text) {
 		return v.findAddress(text)
 	}
+	if kind := v.formValue("kind"); kind != "" {
+		return v.openByName(kind, text)
+	}
 	if _, ok := parseID(text); ok {
 		v.redirect(string(link("trace", "id", text)))
-	} else if q, err := v.queueNamed(text); err == nil && !q.Hidden {
+	} else if q, err := v.queueNamed(text); err == nil && (!q.Hidden || v.hiddenQueuePage(text) != "") {
 		v.redirect("queue/" + q.Name)
 	} else {
 		v.redirect(string(link("queues", "search", text)))

@@ -39,8 +39,11 @@ var routes = []route{
 	{"jobs", "jobs", requireAccountKey, (*pageRequest).jobs, nil},
 	{"trace", "trace", requireAccountKey, (*pageRequest).tracePage, nil},
 	{"topics", "topics", requireAccountKey, (*pageRequest).topics, (*pageRequest).createTopic},
-	topicRoute("", (*pageRequest).topic, (*pageRequest).changeSubscription),
-	topicRoute("/publish", (*pageRequest).publishPage, (*pageRequest).publish),
+	{
+		"topic/{name}", "topics", requireAccountKey, withSubject((*pageRequest).publisherHead, (*pageRequest).topic),
+		withSubject((*pageRequest).topicHead, (*pageRequest).changeSubscription),
+	},
+	publisherRoute("/publish", (*pageRequest).publishPage, (*pageRequest).publish),
 	topicRoute("/subscribe", (*pageRequest).subscribePage, (*pageRequest).subscribe),
 	subscriptionRoute("", (*pageRequest).subscription, (*pageRequest).setSubscription),
 	subscriptionRoute("/messages", (*pageRequest).subscriptionMessages, (*pageRequest).deleteWaiting),
@@ -89,6 +92,11 @@ func queueRoute(path string, show, change func(*pageRequest, *queueHead) error) 
 
 func topicRoute(path string, show, change func(*pageRequest, *topicHead) error) route {
 	return route{"topic/{name}" + path, "topics", requireAccountKey, withSubject((*pageRequest).topicHead, show), withSubject((*pageRequest).topicHead, change)}
+}
+
+func publisherRoute(path string, show, change func(*pageRequest, *topicHead) error) route {
+	find := (*pageRequest).publisherHead
+	return route{"topic/{name}" + path, "topics", requireAccountKey, withSubject(find, show), withSubject(find, change)}
 }
 
 func subscriptionRoute(path string, show, change func(*pageRequest, *topicHead) error) route {

@@ -76,6 +76,12 @@ func (c *Console) newSessionCookie(key *api.AccessKey, now time.Time) string {
 // verifySession returns the session of a cookie and its access key, which may be disabled. The key is nil if the cookie is invalid
 // or the session has ended.
 func (c *Console) verifySession(cookie string, now time.Time) (key *api.AccessKey, session api.ConsoleSession) {
+	return c.verifySessionIn(c.config.Keys, cookie, now)
+}
+
+func (c *Console) verifySessionIn(
+	keys auth.Keys, cookie string, now time.Time,
+) (key *api.AccessKey, session api.ConsoleSession) {
 	parts := strings.Split(cookie, ".")
 	if len(parts) != 4 {
 		return nil, session
@@ -85,7 +91,7 @@ func (c *Console) verifySession(cookie string, now time.Time) (key *api.AccessKe
 	if err != nil || wrong != nil || now.Unix() >= end {
 		return nil, session
 	}
-	key, known := c.config.Keys.Key(string(id))
+	key, known := keys.Key(string(id))
 	if !known {
 		return nil, session
 	}
@@ -103,7 +109,11 @@ func (c *Console) verifySession(cookie string, now time.Time) (key *api.AccessKe
 // sessionKey returns the access key of the browser's session of this kind, or nil. It deletes the cookie of a disabled or expired
 // key.
 func (v *pageRequest) sessionKey(kind string) *api.AccessKey {
-	key, session := v.verifySession(v.readCookie(kind), time.Now())
+	return v.sessionKeyIn(v.config.Keys, kind)
+}
+
+func (v *pageRequest) sessionKeyIn(keys auth.Keys, kind string) *api.AccessKey {
+	key, session := v.verifySessionIn(keys, v.readCookie(kind), time.Now())
 	if key == nil || (v.config.NoKeySignIn && !key.IsTemporary()) {
 		return nil
 	}

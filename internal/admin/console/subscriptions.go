@@ -197,6 +197,7 @@ type subscriptionPage struct {
 	NewFormat *field // of a new subscription; it is not in the groups of Settings
 	Protocols []api.Protocol
 	Charts    *charts
+	Trial     *api.DeliveryTestResult // see topicPage
 }
 
 func (v *pageRequest) newSubscriptionForm(t *topicHead) *form {
@@ -240,7 +241,9 @@ func (v *pageRequest) subscribe(t *topicHead) error {
 	})
 }
 
-func (v *pageRequest) subscription(t *topicHead) error {
+func (v *pageRequest) subscription(t *topicHead) error { return v.showSubscription(t, nil) }
+
+func (v *pageRequest) showSubscription(t *topicHead, trial *api.DeliveryTestResult) error {
 	s := t.Sub
 	if !s.Known {
 		_, denied := v.subscriptionNamed(t, s.Name)
@@ -249,7 +252,7 @@ func (v *pageRequest) subscription(t *topicHead) error {
 	v.Commands = []string{"cmq subscription show " + t.Name + " " + s.Name}
 	v.Curl = v.curl(frontend.GetSubscriptionAttributes, "subscriptionName="+s.Name, "topicName="+t.Name)
 	name := t.Name + "/" + s.Name
-	data := &subscriptionPage{subscriptionRow: s, Settings: v.subscriptionForm(t, s.Subscription)}
+	data := &subscriptionPage{subscriptionRow: s, Settings: v.subscriptionForm(t, s.Subscription), Trial: trial}
 	panels := messagePanels[:2]
 	if s.Protocol == api.ProtocolQueue { // its messages are received and deleted in the queue
 		panels = []chartPanel{messagePanels[0], {"chart.flow", []api.Metric{api.MetricIn}}}
@@ -270,12 +273,8 @@ func (v *pageRequest) setSubscription(t *topicHead) error {
 		return v.resendToSubscription(t, pagePath(t.SubscriptionPath()))
 	case "cancel-replay":
 		return v.cancelReplay(t)
-	case "resume":
-		name := t.Name + "/" + v.r.PathValue("subscription")
-		if err := v.applySubscription(name, api.SubscriptionSettings{Paused: new(false)}); err != nil {
-			return err
-		}
-		return v.redirectDone(v.doneAfterHurry(t.Sub.Subscription, "access"), pagePath(name))
+	case "test", "pause", "resume", "unsubscribe":
+		return v.changeSubscription(t)
 	}
 	s, err := v.subscriptionNamed(t, v.r.PathValue("subscription"))
 	if err != nil {
@@ -364,9 +363,10 @@ func (v *pageRequest) unsubscription(t *topicHead, s subscriptionRow) *confirmat
 	return c
 }
 
-// changeSubscription handles the buttons in the list of subscriptions.
+// changeSubscription handles the buttons of a subscription, on its own page and in the list of its topic.
 func (v *pageRequest) changeSubscription(t *topicHead) error {
-	s, err := v.subscriptionNamed(t, v.formValue("subscription"))
+	own := v.r.PathValue("subscription") // empty on the topic's page
+	s, err := v.subscriptionNamed(t, cmp.Or(own, v.formValue("subscription")))
 	if err != nil {
 		return err
 	}
@@ -379,6 +379,9 @@ func (v *pageRequest) changeSubscription(t *topicHead) error {
 			if err != nil {
 				return err
 			}
+			if own != "" {
+				return v.showSubscription(t, trial)
+			}
 			return v.showTopic(t, &topicPage{Trial: trial})
 		})
 	case "unsubscribe":
@@ -390,6 +393,9 @@ func (v *pageRequest) changeSubscription(t *topicHead) error {
 		err = v.applySubscription(name, api.SubscriptionSettings{Paused: new(do == "pause")})
 		if do == "resume" {
 			done = v.doneAfterHurry(s.Subscription, done)
+		}
+		if err == nil && own != "" {
+			return v.redirectDone(done, pagePath(name))
 		}
 	default:
 		err = api.ErrParameters

@@ -40,6 +40,7 @@ var pageValues = map[string]struct{ head, data any }{
 	"messages":       {&queueHead{}, &messageList{}},
 	"new-queue":      {nil, &form{}},
 	"node":           {nil, &nodePage{}},
+	"outage":         {nil, &outagePage{}},
 	"overview":       {nil, &overview{}},
 	"permissions":    {&queueHead{}, &permissionsPage{}},
 	"placement":      {&adminapi.Layout{}, []adminapi.Relocation{}},

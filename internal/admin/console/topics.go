@@ -68,6 +68,7 @@ type topicHead struct {
 	*api.Topic
 	Messages int64
 	Shared   bool // the topic belongs to another account
+	Hidden   bool // the user may only publish, so only the name is set; see publisherHead
 
 	Sub subscriptionRow // only on the pages of a subscription
 }
@@ -107,6 +108,10 @@ type topicPage struct {
 }
 
 func (v *pageRequest) topic(t *topicHead) error {
+	if t.Hidden {
+		v.redirect("topic/" + t.Name + "/publish")
+		return nil
+	}
 	return v.showTopic(t, &topicPage{Notices: v.subscriptionNotices(t, v.formValue("changed"))})
 }
 

@@ -58,7 +58,8 @@ func templateFuncs(w *catalog, c clock.Clock) template.FuncMap {
 		"duration":  w.localDuration, "rule": w.ruleTitle, "indented": indentedBody,
 		"term": w.term, "target": w.auditTarget,
 		"presets": api.SplitPresets, "label": subscriptionLabel, "page": pagePath,
-		"link": link, "dict": dict, "list": func(values ...any) []any { return values },
+		"withoutSuffix": strings.TrimSuffix,
+		"link":          link, "dict": dict, "list": func(values ...any) []any { return values },
 	}
 }
 

@@ -68,6 +68,14 @@ func (k *Store) IsAdministrator(user string) bool {
 	return u != nil && slices.Contains(u.Grants, api.Grant{Policy: policy.AccountAdmin, Preset: true})
 }
 
+// Grants implements console.Directory. The caller must not change the list.
+func (k *Store) Grants(user string) []api.Grant {
+	if u := k.meta.Table().User(user); u != nil {
+		return u.Grants
+	}
+	return nil
+}
+
 // AccountName implements console.Directory.
 func (k *Store) AccountName(number string) string { return k.meta.Table().AccountName(number) }
 

@@ -20,7 +20,7 @@ func judgeLink(node string, s *adminapi.State, other *adminapi.Node) (f Finding,
 		return Finding{Error, node, "the link between " + link + " delivers small packets but loses large ones; the likely cause is a wrong MTU", means,
 			"Compare the MTU of both nodes (ip link) with that of every switch, tunnel and overlay network between them, and test the path with " +
 				"ping -M do -s SIZE. Do not block ICMP. The nodes recover by themselves once large packets arrive."}, true
-	case isSilent(s, other.ID) && authFailure(s, other.ID) == "" && (other.Via != 0 || leadsRemotely(s, other.ID)):
+	case IsSilent(s, other.ID) && authFailure(s, other.ID) == "" && (other.Via != 0 || leadsRemotely(s, other.ID)):
 		return Finding{Error, node, "the link between " + link + " is broken: both nodes are running, but they cannot reach each other", means,
 			"Check the firewalls, the routes and the MTU between the peer addresses of the two nodes. They reconnect by themselves."}, true
 	}

@@ -390,8 +390,8 @@ func judgeSpeed(subject string, t *adminapi.Set) (list []Finding) {
 	return list
 }
 
-// isSilent reports whether node id is down in the view of the reporting node.
-func isSilent(s *adminapi.State, id api.NodeID) bool {
+// IsSilent reports whether node id is down in the view of the reporting node.
+func IsSilent(s *adminapi.State, id api.NodeID) bool {
 	return slices.ContainsFunc(s.Nodes, func(o adminapi.Node) bool {
 		return o.ID == id && liveness.Reported(o.Quiet).Down()
 	})
@@ -402,7 +402,7 @@ func judgeNodes(node string, s *adminapi.State) (list []Finding) {
 	for _, o := range s.Nodes {
 		if f, ok := judgeLink(node, s, &o); ok {
 			list = append(list, f)
-		} else if isSilent(s, o.ID) {
+		} else if IsSilent(s, o.ID) {
 			list = append(list, Finding{Error, node, fmt.Sprintf("node %d does not answer", o.ID),
 				"Replica sets with a replica on that node continue on the other nodes. If another node fails, they may lose their majority and stop.", adviceForLost(s, o.ID)})
 		} else if o.Refusing {
@@ -426,7 +426,7 @@ func judgeReplicas(subject string, s *adminapi.State, t *adminapi.Set) (list []F
 		return nil
 	}
 	for _, r := range t.Replicas {
-		if isSilent(s, r.Node) || !slices.Contains(t.Voters, r.Node) {
+		if IsSilent(s, r.Node) || !slices.Contains(t.Voters, r.Node) {
 			continue // judgeNodes has reported the node, or the replica is not a voter yet
 		}
 		if r.SinceLastMessage == nil || time.Duration(*r.SinceLastMessage)*time.Millisecond > liveness.LostAfter {

@@ -23,7 +23,7 @@ function edited(field) {
 // busy reports whether the user is pointing at, selecting or editing a part that a refresh would replace.
 function busy(part) {
   const marked = getSelection()
-  if (!marked.isCollapsed && marked.containsNode(part, true) || [...part.querySelectorAll('input, select')].some(edited)) return true
+  if (!marked.isCollapsed && marked.containsNode(part, true) || [...part.querySelectorAll('input, select, textarea')].some(edited)) return true
   return Date.now() - touched < attention && part.querySelector(':is(table, .stats, .chart, a, button):hover, :focus') !== null
 }
 
@@ -40,12 +40,18 @@ function replace(part, now, dress) {
 async function refresh(dress) {
   const answer = await fetch(location.href, { headers: { 'Cmq-Live': '1' }, signal: AbortSignal.timeout(30_000) })
   const page = new DOMParser().parseFromString(await answer.text(), 'text/html').getElementById('page')
+  const outage = Boolean(page?.querySelector('#outage')) // its status is 503
+  if (page && outage !== Boolean(document.getElementById('outage'))) { // the menu changes too
+    if (busy(document.getElementById('page'))) return 'lost'
+    location.reload()
+    return ''
+  }
   if (answer.status === 401) return 'out'
   if (page && [403, 404].includes(answer.status)) { // the subject of the page was deleted, or the permission was revoked
     replace(document.getElementById('page'), page, dress)
     return ''
   }
-  if (!answer.ok || !page) return 'lost'
+  if (!(answer.ok || outage) || !page) return 'lost'
   if (parts().some(busy)) return ''
   for (const part of [...parts(), ...document.querySelectorAll('[data-also-live]')]) {
     const now = page.ownerDocument.getElementById(part.getAttribute('id')) // in a form, a field named id hides the id property
