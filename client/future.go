@@ -11,8 +11,8 @@ type Future struct {
 // Done returns a channel that is closed when the result is available.
 func (f Future) Done() <-chan struct{} { return f.b.done }
 
-// Wait returns the message's id, or an error: one of those of Queue.Send, or a *DeliveryError. OutcomeOf says whether the message is
-// stored. If ctx ends first, the message may still be stored, and Wait may be called again.
+// Wait returns the message's id, or an error: one of those of Queue.Send, or a *DeliveryError. OutcomeOf says whether
+// the message is stored. If ctx ends first, the message may still be stored, and Wait may be called again.
 func (f Future) Wait(ctx context.Context) (string, error) {
 	if !isClosed(f.b.done) || f.b.messages[f.i].err != nil {
 		f.addReader()
@@ -31,7 +31,8 @@ func (f Future) Wait(ctx context.Context) (string, error) {
 	}
 }
 
-// Duplicate reports whether the result is available, and the message was not stored because it was a duplicate; see SendResult.
+// Duplicate reports whether the result is available, and the message was not stored because it was a duplicate; see
+// SendResult.
 func (f Future) Duplicate() bool { return isClosed(f.b.done) && f.b.messages[f.i].duplicate }
 
 func isClosed(c <-chan struct{}) bool {

@@ -482,7 +482,8 @@ func (p *Producer) send(bodies []string, o *sendOptions) (ids []string, err erro
 	if p.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
-	o.once, o.repeatUnknown = p.o.Once, p.o.RepeatUnknown
+	o.once = p.o.Once
+	o.repeatUnknown = p.o.RepeatUnknown
 	if p.session != nil && o.session == nil {
 		o.session, err = p.session.next(p.ctx)
 		if err != nil && !(errors.Is(err, ErrUnsupportedCombination) && o.deduplicated()) {

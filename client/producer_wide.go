@@ -155,7 +155,9 @@ func lacksRoom(err error) bool { return errors.Is(err, ErrHeapFull) || errors.Is
 // It returns the messages that are certainly not stored. All others have their results.
 func (p *Producer) repeatAsFirstPart(some []*outgoing, wide *sendOptions) (rest []*outgoing) {
 	bodies, o := requestFor(some[:p.partLength(some)])
-	o.session, o.ticket, o.uncertain = wide.session, wide.ticket, true
+	o.session = wide.session
+	o.ticket = wide.ticket
+	o.uncertain = true
 	o.wideCount = len(some)
 	ids, err := p.attempts(bodies, o, Unknown)
 	decided := len(some)

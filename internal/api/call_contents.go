@@ -19,7 +19,8 @@ func HandlesIn(call Call) *[]Handle {
 	return nil
 }
 
-// WellFormed reports whether the optional lists of a call have one item for each message or handle, and its flags fit together.
+// WellFormed reports whether the optional lists of a call have one item for each message or handle, and its flags fit
+// together.
 func WellFormed(call Call) bool {
 	switch c := call.(type) {
 	case *Send:
@@ -105,10 +106,12 @@ func (r Request) WithWait(wait time.Duration) Request {
 	switch c := r.Call.(type) {
 	case *Receive:
 		changed := *c
-		changed.Wait, r.Call = wait, &changed
+		changed.Wait = wait
+		r.Call = &changed
 	case *Queries:
 		changed := *c
-		changed.Wait, r.Call = wait, &changed
+		changed.Wait = wait
+		r.Call = &changed
 	case *Watch:
 		r.Call = &Watch{wait}
 	}

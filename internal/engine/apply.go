@@ -17,7 +17,8 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	}
 	batch, err := m.reader.Parse(data)
 	if err != nil {
-		panic(fmt.Sprintf("set %d: the log entry at index %d cannot be applied: %v; a newer version of cmq may have written it", m.cfg.Set, index, err))
+		panic(fmt.Sprintf("set %d: the log entry at index %d cannot be applied: %v; "+
+			"a newer version of cmq may have written it", m.cfg.Set, index, err))
 	}
 	traced, level := m.tracer.lastTraced(), m.b.Level()
 	if err := m.b.Apply(index, batch, &m.out); err != nil {
@@ -63,8 +64,8 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	}
 }
 
-// dropOlder fails the calls of proposals from terms before the given one. An entry of a later term has been committed, so they can
-// never be, and the callers can retry safely.
+// dropOlder fails the calls of proposals from terms before the given one. An entry of a later term has been committed,
+// so they can never be, and the callers can retry safely.
 func (m *Machine) dropOlder(term uint64) {
 	for len(m.pending) > 0 && m.pending[0].term < term {
 		calls := m.pending[0].calls
@@ -105,7 +106,8 @@ func (m *Machine) afterApply() {
 		}
 		s := m.views.shard(m.out.Placed[i].Shard)
 		s.marksAt = min(s.marksAt, m.expiry.firstExpiry(s.id, m.out.Placed[i].Lane))
-		if m.out.Placed[i].Time == 0 { // otherwise the message is not new, but was placed again by a fold or a ChangeDelay
+		// With a time, the message is not new, but was placed again by a fold or a ChangeDelay.
+		if m.out.Placed[i].Time == 0 {
 			s.flow(m.now).all.Arrived += int64(m.out.Placed[i].N)
 		}
 	}

@@ -200,7 +200,7 @@ func (v *pageRequest) hashSubmission() formstore.Key {
 
 // actOnce calls act, which responds and returns the error that it has shown, unless the request is a repetition.
 func (v *pageRequest) actOnce(act func() error) {
-	if v.stamp.ID == "" { // the request comes from a script, or from a page of an older release
+	if v.stamp.ID == "" { // no page has sent the request, so no browser repeats it
 		_ = act()
 		return
 	}

@@ -257,7 +257,9 @@ func (v *pageRequest) deleteTopic(t *topicHead) error {
 		c.destroys(loss{"window", v.t("window.messages", v.windowCount(t)) + " " + v.t("window.deletedWithTopic")})
 		c.Says = append(c.Says, v.t("end.arrivals"))
 	}
-	c.Type, c.Back, c.Why = t.Name, "topic/"+t.Name, v.CannotDeleteTopic(t)
+	c.Type = t.Name
+	c.Back = "topic/"+t.Name
+	c.Why = v.CannotDeleteTopic(t)
 	if !v.confirmed(c) {
 		return nil
 	}

@@ -87,9 +87,13 @@ func (v *pageRequest) userConfirmation(a *accessHead, change *adminapi.UserChang
 	c.actsOn(u.Number)
 	switch change.Do {
 	case "disable":
-		c.Title, c.Button, c.Says = u.Name, v.t("access.disable"), []string{v.t("user.disableAbout")}
+		c.Title = u.Name
+		c.Button = v.t("access.disable")
+		c.Says = []string{v.t("user.disableAbout")}
 	case "revoke":
-		c.Title, c.Button, c.Says = u.Name, v.t("access.revoke"), []string{v.t("user.revokeAbout", g.Describe())}
+		c.Title = u.Name
+		c.Button = v.t("access.revoke")
+		c.Says = []string{v.t("user.revokeAbout", g.Describe())}
 		c.Command += " " + shellQuote(g.Policy) + formatFlags("queue", g.Queue, "topic", g.Topic)
 	}
 	c.Command += a.flag()

@@ -113,8 +113,8 @@ func (t *topicDefinition) fetchSettings(ctx context.Context, c *client.Client) e
 		return err
 	}
 	t.settings = settings.FromAttributes[client.TopicSettings](settings.TopicTable(), at)
-	// A topic from before level 10 ignores Idempotency-Key, because its senders may reuse keys. Its copy is a new topic,
-	// which does so only with this window.
+	// A topic from before level 10 ignores Idempotency-Key, because its senders may reuse keys. Its copy is a new
+	// topic, which does so only with this window.
 	if at.DedupWindow == nil && !at.FIFO && !at.UsesIdempotencyKey {
 		t.settings.DedupWindow = new(time.Duration)
 	}
