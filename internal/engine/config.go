@@ -29,13 +29,13 @@ type Config struct {
 	// or an error. It should read neighbours in one entry together. store.ErrMessageNotFound means that no file has the message.
 	// Messages is called from any goroutine.
 	Messages func(refs []store.Ref, got func(i int, msg store.Message, err error))
-	// Fetch asks the other replicas for messages that this replica cannot read, and stores those it gets. It calls done on the loop
-	// with these messages. The error is set.ErrLost if no replica has the remaining ones; any other error means that this could not
-	// be determined now.
+	// Fetch asks the other replicas for messages that this replica cannot read, and stores those it gets. It calls done
+	// on the loop with these messages. The error is maintain.ErrLost if no replica has the remaining ones; any other
+	// error means that this could not be determined now.
 	Fetch func(refs []store.Ref, done func(got []store.Message, err error))
-	// RepairRefs repairs the damaged references of positions [lo, hi) with data from the other replicas, through Machine.RepairRefs
-	// or Machine.SalvageRefs. It calls done on the loop, with set.ErrLost if the references that are still unreadable are lost. Nil:
-	// repair is not possible.
+	// RepairRefs repairs the damaged references of positions [lo, hi) with data from the other replicas, through
+	// Machine.RepairRefs or Machine.SalvageRefs. It calls done on the loop, with maintain.ErrLost if the references
+	// that are still unreadable are lost. Nil: repair is not possible.
 	RepairRefs func(key msgindex.Key, lo, hi uint64, done func(error))
 	// Go runs work on another goroutine, and afterwards runs then on the loop. It never runs then before Go has returned, and not at
 	// all if the loop has ended.

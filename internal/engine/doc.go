@@ -13,7 +13,7 @@
 //
 // The loop never waits for a disk. A reply leaves the loop with message positions, and another goroutine reads the messages. Send
 // times that are not in memory are also read on another goroutine, while the requests that need them wait. A snapshot is started
-// without delay, encoded in steps between entries, and written to disk by a set.SnapshotJob.
+// without delay, encoded in steps between entries, and written to disk by a maintain.SnapshotJob.
 //
 // A message that this replica cannot read is fetched from another replica. If no replica has it, the leader deletes it through the
 // log and reports that: see ReadRepair.

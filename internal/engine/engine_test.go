@@ -17,7 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/core/command"
-	"github.com/opencmq/cmq/internal/raft/set"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/store"
 )
 
@@ -129,7 +129,7 @@ func (r *rig) fetch(refs []store.Ref, done func([]store.Message, error)) {
 			case here:
 				got = append(got, r.message(ref))
 			case nobody:
-				err = cmp.Or(err, set.ErrLost)
+				err = cmp.Or(err, maintain.ErrLost)
 			default:
 				err = errSilent
 			}

@@ -5,15 +5,15 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
-	"github.com/opencmq/cmq/internal/raft/set"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 )
 
-// TakeDeletions implements set.Erasable.
-func (m *Machine) TakeDeletions() set.Deletions {
+// TakeDeletions implements maintain.Erasable.
+func (m *Machine) TakeDeletions() maintain.Deletions {
 	d := m.deletions
 	imported := m.cfg.Traces != nil && m.cfg.Traces.TakeImportedReasons()
 	d.Any = d.Any || imported || !m.watchesDeletions
-	m.deletions, m.watchesDeletions = set.Deletions{}, true
+	m.deletions, m.watchesDeletions = maintain.Deletions{}, true
 	return d
 }
 
@@ -62,7 +62,7 @@ func (m *Machine) keepsAllData(batch *command.Batch) bool {
 	return !m.out.Shrunk && len(m.out.Diverged) == 0
 }
 
-// ErasureHold implements set.Erasable.
+// ErasureHold implements maintain.Erasable.
 func (m *Machine) ErasureHold() string {
 	failover, relocation := m.b.OutdatedCopies()
 	report, _ := m.b.Status(api.ReportLedger.Shard(0), 0)
@@ -77,7 +77,7 @@ func (m *Machine) ErasureHold() string {
 	return m.jobErasureHold()
 }
 
-// EraseTraces implements set.Erasable.
+// EraseTraces implements maintain.Erasable.
 func (m *Machine) EraseTraces(index uint64, throttle func(bytes int) error) error {
 	if m.cfg.Traces == nil {
 		return nil

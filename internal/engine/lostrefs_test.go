@@ -13,7 +13,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
-	"github.com/opencmq/cmq/internal/raft/set"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
@@ -90,7 +90,7 @@ func numbers(n int) (list []string) {
 func TestOneWrongByteOfReferencesLosesNothing(t *testing.T) {
 	r, file := chunked(t, 100, nil)
 	r.change(file, 1)
-	r.repairs(set.ErrLost)
+	r.repairs(maintain.ErrLost)
 	require.Equal(t, numbers(100), r.drain())
 	require.Zero(t, r.m.Stats().Quarantined.Load())
 }
@@ -102,7 +102,7 @@ func TestMessagesWithoutReferencesAreQuarantined(t *testing.T) {
 	var logged bytes.Buffer
 	r.m.cfg.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelError}))
 	r.change(file, 100)
-	r.repairs(set.ErrLost)
+	r.repairs(maintain.ErrLost)
 	r.send("behind", "them")
 	require.Equal(t, []string{"behind", "them"}, r.drain())
 	require.EqualValues(t, 100, r.m.Stats().Quarantined.Load())
@@ -116,7 +116,7 @@ func TestMessagesWithoutReferencesAreQuarantined(t *testing.T) {
 func TestReferencesThatMayComeBackAreWaitedFor(t *testing.T) {
 	r, file := chunked(t, 100, nil)
 	was := r.change(file, 100)
-	r.repairs(set.ErrUnsure)
+	r.repairs(maintain.ErrUnsure)
 	a, _ := r.submit(api.Request{Call: &api.Receive{Max: 16}})
 	r.settle()
 	require.ErrorAs(t, a.err, new(*msgindex.DamageError))
@@ -141,7 +141,7 @@ func TestDeadLettersWithoutReferencesAreForgotten(t *testing.T) {
 	r.receive(1) // the three are dead by now
 	r.restart()
 	r.change(file, 100)
-	r.repairs(set.ErrLost)
+	r.repairs(maintain.ErrLost)
 	for range 3 {
 		require.Empty(t, r.do(api.Request{Call: &api.TransferList{Max: 10}}).Messages)
 		r.settle()

@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/engine/incoming"
 	"github.com/opencmq/cmq/internal/engine/mirroring"
 	"github.com/opencmq/cmq/internal/engine/seed"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
@@ -35,8 +36,8 @@ type Machine struct {
 
 	handlerErrors handlerErrors
 
-	deletions        set.Deletions // since the last TakeDeletions
-	watchesDeletions bool          // TakeDeletions was called for this state; without a deadline, no entry is examined
+	deletions        maintain.Deletions // since the last TakeDeletions
+	watchesDeletions bool               // TakeDeletions was called for this state; otherwise no entry is examined
 
 	// Building entries, on the leader.
 	held         heldCalls // empty unless the set is below the floor
@@ -110,17 +111,17 @@ type Machine struct {
 
 // The Raft driver finds its optional interfaces by type assertion, so only this list detects a changed method.
 var (
-	_ set.Machine           = (*Machine)(nil)
-	_ set.ClockOffsetKeeper = (*Machine)(nil)
-	_ set.WallOffsetKeeper  = (*Machine)(nil)
-	_ set.MemoryUser        = (*Machine)(nil)
-	_ set.BufferReporter    = (*Machine)(nil)
-	_ set.ReleaseCounter    = (*Machine)(nil)
-	_ set.References        = (*Machine)(nil)
-	_ set.Erasable          = (*Machine)(nil)
-	_ set.RequestCounter    = (*Machine)(nil)
-	_ set.ArrivalReporter   = (*Machine)(nil)
-	_ set.ReplyHolder       = (*Machine)(nil)
+	_ set.Machine             = (*Machine)(nil)
+	_ set.ClockOffsetKeeper   = (*Machine)(nil)
+	_ set.WallOffsetKeeper    = (*Machine)(nil)
+	_ set.MemoryUser          = (*Machine)(nil)
+	_ maintain.BufferReporter = (*Machine)(nil)
+	_ maintain.ReleaseCounter = (*Machine)(nil)
+	_ maintain.References     = (*Machine)(nil)
+	_ maintain.Erasable       = (*Machine)(nil)
+	_ set.RequestCounter      = (*Machine)(nil)
+	_ set.ArrivalReporter     = (*Machine)(nil)
+	_ set.ReplyHolder         = (*Machine)(nil)
 )
 
 // New returns the machine of an empty set.

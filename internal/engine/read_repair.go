@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/raft/set"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -69,7 +69,7 @@ func (w *repair) step() {
 		if !t.refKnown && errors.As(t.err, &damage) && !w.isLost(t) && w.r.tries < maxRepairs {
 			w.r.tries++
 			w.owner.refs.repair(damage, func(err error) {
-				if errors.Is(err, set.ErrLost) { // the recoverable part has been repaired
+				if errors.Is(err, maintain.ErrLost) { // the recoverable part has been repaired
 					w.lost, err = append(w.lost, lostOf(damage)), nil
 				}
 				w.readAgain(err)
@@ -164,14 +164,14 @@ func (w *repair) fetch() {
 
 // fetched handles the messages that the other replicas returned.
 func (w *repair) fetched(got []store.Message, err error) {
-	lost := errors.Is(err, set.ErrLost)
+	lost := errors.Is(err, maintain.ErrLost)
 	for i := range w.r.failures {
 		t := &w.r.failures[i]
 		k := slices.IndexFunc(got, func(msg store.Message) bool { return msg.Ref == t.ref })
 		switch {
 		case w.isLost(t):
 			if !w.owner.quarantine(w.r, t) {
-				w.err = errors.Join(t.err, set.ErrLost)
+				w.err = errors.Join(t.err, maintain.ErrLost)
 			}
 			w.drop(t)
 		case !t.refKnown:

@@ -8,17 +8,17 @@ import (
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
-// Runs implements set.References.
+// Runs implements maintain.References.
 func (m *Machine) Runs(key msgindex.Key, lo, hi uint64, limit int) (runs []msgindex.Run, err error) {
 	return m.refs.Load().Readable(key, lo, hi, limit)
 }
 
-// WreckRefs implements set.References.
+// WreckRefs implements maintain.References.
 func (m *Machine) WreckRefs(key msgindex.Key, lo, hi uint64, limit int) []byte {
 	return m.refs.Load().DamagedBlocks(key, lo, hi, limit)
 }
 
-// VerifyRefs implements set.References.
+// VerifyRefs implements maintain.References.
 func (m *Machine) VerifyRefs(throttle func(bytes int) error, report func(key msgindex.Key, lo, hi uint64)) error {
 	return m.refs.Load().Verify(throttle, func(d *msgindex.DamageError) {
 		m.cfg.Logger.Warn("the message index is damaged", "set", m.cfg.Set, "err", d)
@@ -64,12 +64,12 @@ func (m *Machine) lanesBetween(first, last msgindex.Key) (keys []msgindex.Key) {
 	return keys
 }
 
-// RepairRefs implements set.References.
+// RepairRefs implements maintain.References.
 func (m *Machine) RepairRefs(key msgindex.Key, lo, hi uint64, runs []msgindex.Run) {
 	m.refs.Load().Repair(key, lo, hi, runs)
 }
 
-// SalvageRefs implements set.References.
+// SalvageRefs implements maintain.References.
 func (m *Machine) SalvageRefs(key msgindex.Key, lo, hi uint64, runs []msgindex.Run, wrecks [][]byte) error {
 	return m.refs.Load().Salvage(key, lo, hi, runs, wrecks)
 }

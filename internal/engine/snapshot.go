@@ -12,7 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/queue"
-	"github.com/opencmq/cmq/internal/raft/set"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -33,15 +33,15 @@ var errSnapshot = errors.New("the snapshot of the queues is damaged, or has a fo
 // reach it long before the log has its size for a snapshot.
 const maxPendingRefs = 24 << 20
 
-// BuffersFull implements set.BufferReporter.
+// BuffersFull implements maintain.BufferReporter.
 func (m *Machine) BuffersFull() bool { return m.refs.Load().Pending() >= maxPendingRefs }
 
-// BuffersOverflow implements set.BufferReporter.
+// BuffersOverflow implements maintain.BufferReporter.
 func (m *Machine) BuffersOverflow() bool { return refsOverflow(m.refs.Load()) }
 
 func refsOverflow(refs *msgindex.Log) bool { return refs.Pending() >= 2*maxPendingRefs }
 
-// Released implements set.ReleaseCounter.
+// Released implements maintain.ReleaseCounter.
 func (m *Machine) Released() uint64 { return m.released }
 
 // countReleased adds the entry just applied to Released. A shard that has moved away releases an unknown number of messages.
@@ -66,7 +66,7 @@ func (m *Machine) StartSnapshot() {
 func (m *Machine) StepSnapshot(limit int) (done bool) { return m.snapshot.writer.Step(limit) }
 
 // TakeSnapshot implements set.Machine.
-func (m *Machine) TakeSnapshot() set.SnapshotJob {
+func (m *Machine) TakeSnapshot() maintain.SnapshotJob {
 	j := m.snapshot
 	m.snapshot = nil
 	return j
@@ -125,7 +125,7 @@ type snapshotJob struct {
 	installed func() // called when the frozen references have left the memory
 }
 
-// Run implements set.SnapshotJob.
+// Run implements maintain.SnapshotJob.
 func (j *snapshotJob) Run(throttle func(bytes int) error) (parts [][]byte, files []msgindex.File, live store.Live, err error) {
 	if traces := j.cfg.Traces; traces != nil { // save traces first: entries before the snapshot are not applied again after a restart
 		traces.Save(j.time)
@@ -144,7 +144,7 @@ func (j *snapshotJob) Run(throttle func(bytes int) error) (parts [][]byte, files
 	return parts, files, &frozenLive{state, j.frozen, throttle}, nil
 }
 
-// Done implements set.SnapshotJob.
+// Done implements maintain.SnapshotJob.
 func (j *snapshotJob) Done(err error) {
 	if j.current.Load() != j.refs {
 		return // Restore has replaced the references meanwhile

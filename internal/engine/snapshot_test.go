@@ -11,13 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/raft/set"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
 // beginSnapshot encodes a snapshot of the machine in steps, and returns the job that the caller must finish.
-func (r *rig) beginSnapshot() set.SnapshotJob {
+func (r *rig) beginSnapshot() maintain.SnapshotJob {
 	r.m.StartSnapshot()
 	for !r.m.StepSnapshot(1000) {
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/raft/disk"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/site/reconcile"
 	"github.com/opencmq/cmq/internal/store"
@@ -34,7 +36,7 @@ type node struct {
 	up          bool
 	incarnation int // incremented when the process starts and when it ends
 	booted      time.Duration
-	diskLoad    *set.DiskLoad
+	diskLoad    *disk.Load
 	ticks       int64 // the number of the latest Raft tick
 	replicas    []*replica
 	attempts    []*attempt // client requests that may still be open at this node
@@ -176,7 +178,7 @@ func (n *node) start() {
 		n.resourceFaultIncarnation = n.incarnation
 	}
 	n.booted, n.ppm = n.w.now, n.nextPPM
-	n.diskLoad = new(set.DiskLoad)
+	n.diskLoad = new(disk.Load)
 	n.w.trace.logf(n.w.now, "node %d starts", n.id)
 	n.w.trace.mix(1, uint64(n.id))
 	if n.recoveryCrash > 0 {
@@ -276,9 +278,11 @@ func (n *node) host(id api.SetID, st *store.Store, newcomer bool) (err error) {
 	p.m = &machine{p: p, Machine: engine.New(n.w.engineConfig(p)), newest: map[api.ShardID]newestChanges{}}
 	p.r, err = set.NewReplica(set.Config{
 		Set: id, Node: n.id, Incarnation: uint32(n.incarnation), Machine: p.m, Store: st, Logger: n.logger(),
-		SnapshotBytes: n.w.knobs.snapshotBytes, SnapshotEvery: n.w.knobs.snapshotEvery, ScrubPause: 30 * time.Second, Replicas: n.w.holders(id),
-		Newcomer: newcomer, SavedVote: n.removedVotes[id], EraseDeadline: n.w.cfg.eraseDeadline(), CheckSpace: n.checkSpace,
-		DiskLoad: n.diskLoad,
+		Replicas: n.w.holders(id), Newcomer: newcomer, SavedVote: n.removedVotes[id], CheckSpace: n.checkSpace,
+		Maintenance: maintain.Settings{
+			SnapshotBytes: n.w.knobs.snapshotBytes, SnapshotEvery: n.w.knobs.snapshotEvery,
+			ScrubPause: 30 * time.Second, EraseDeadline: n.w.cfg.eraseDeadline(), DiskLoad: n.diskLoad,
+		},
 	})
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/sim/check"
 	"github.com/opencmq/cmq/internal/store/segment"
@@ -267,7 +268,7 @@ func (o *oracle) checkReadFailure(p *replica, err error) {
 		o.w.stats.hit("bodies gone")
 		return
 	}
-	if errors.Is(err, set.ErrLost) && o.w.exempt(!p.r.Leading(), "a former leader did not find a body") {
+	if errors.Is(err, maintain.ErrLost) && o.w.exempt(!p.r.Leading(), "a former leader did not find a body") {
 		o.w.stats.hit("bodies gone") // the message was deleted, and this replica has not applied that yet
 		return
 	}
@@ -276,7 +277,7 @@ func (o *oracle) checkReadFailure(p *replica, err error) {
 		o.w.stats.hit("bodies behind files that could not be opened")
 		return
 	}
-	if errors.Is(err, set.ErrUnsure) && o.w.exempt(!o.w.healthy(), "the replicas with a body were unreachable") {
+	if errors.Is(err, maintain.ErrUnsure) && o.w.exempt(!o.w.healthy(), "the replicas with a body were unreachable") {
 		o.w.stats.hit("bodies out of reach")
 		return
 	}

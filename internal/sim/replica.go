@@ -8,6 +8,8 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/observe/trace"
+	"github.com/opencmq/cmq/internal/raft/disk"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
@@ -77,19 +79,19 @@ func (p *replica) planWake(at time.Duration) {
 
 // jobQueue holds disk jobs that run one after another.
 type jobQueue struct {
-	jobs []*set.Job
+	jobs []*disk.Job
 	busy bool
 }
 
 // submitJob starts a disk job. Jobs that modify the disk run sequentially within their class. Reads and scrubs run concurrently with
 // them.
-func (p *replica) submitJob(j *set.Job) {
+func (p *replica) submitJob(j *disk.Job) {
 	n, l := p.node, &p.diskJobs
 	switch j.Class {
-	case set.Reader, set.Scrub:
+	case disk.Reader, disk.Scrub:
 		n.after(n.diskLatency(j.Bytes), func() { p.run(j, func() { p.finish(j) }) })
 		return
-	case set.Maintenance:
+	case disk.Maintenance:
 		l = &p.maintenanceJobs
 	}
 	l.jobs = append(l.jobs, j)
@@ -120,7 +122,7 @@ func (p *replica) nextJob(l *jobQueue) {
 }
 
 // run performs a job's disk operations. An armed crash may kill the node during them, and then is not called in that case.
-func (p *replica) run(j *set.Job, then func()) {
+func (p *replica) run(j *disk.Job, then func()) {
 	n := p.node
 	if p.removed {
 		return
@@ -134,12 +136,12 @@ func (p *replica) run(j *set.Job, then func()) {
 	then()
 }
 
-func (p *replica) finish(j *set.Job) {
+func (p *replica) finish(j *disk.Job) {
 	if p.removed {
 		return
 	}
 	p.r.Done(p.node.now(), j)
-	if j.Class == set.Maintenance {
+	if j.Class == disk.Maintenance {
 		p.noticeSorting()
 	}
 	p.drive()
@@ -160,15 +162,15 @@ type machine struct {
 
 // A method of the wrapper hides the engine's, so one with another signature would remove an optional interface.
 var (
-	_ set.ClockOffsetKeeper = (*machine)(nil)
-	_ set.WallOffsetKeeper  = (*machine)(nil)
-	_ set.MemoryUser        = (*machine)(nil)
-	_ set.BufferReporter    = (*machine)(nil)
-	_ set.ReleaseCounter    = (*machine)(nil)
-	_ set.References        = (*machine)(nil)
-	_ set.Erasable          = (*machine)(nil)
-	_ set.RequestCounter    = (*machine)(nil)
-	_ set.ArrivalReporter   = (*machine)(nil)
+	_ set.ClockOffsetKeeper   = (*machine)(nil)
+	_ set.WallOffsetKeeper    = (*machine)(nil)
+	_ set.MemoryUser          = (*machine)(nil)
+	_ maintain.BufferReporter = (*machine)(nil)
+	_ maintain.ReleaseCounter = (*machine)(nil)
+	_ maintain.References     = (*machine)(nil)
+	_ maintain.Erasable       = (*machine)(nil)
+	_ set.RequestCounter      = (*machine)(nil)
+	_ set.ArrivalReporter     = (*machine)(nil)
 )
 
 // Apply implements set.Machine.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
@@ -61,10 +62,10 @@ type Machine struct {
 
 // The Raft driver finds its optional interfaces by type assertion, so only this list detects a changed method.
 var (
-	_ set.Machine             = (*Machine)(nil)
-	_ set.ClockOffsetKeeper   = (*Machine)(nil)
-	_ set.CostlyChangeCounter = (*Machine)(nil)
-	_ set.ReplyHolder         = (*Machine)(nil)
+	_ set.Machine                  = (*Machine)(nil)
+	_ set.ClockOffsetKeeper        = (*Machine)(nil)
+	_ maintain.CostlyChangeCounter = (*Machine)(nil)
+	_ set.ReplyHolder              = (*Machine)(nil)
 )
 
 // waiter is a request that waits for its reply. command is nil for a query.
@@ -337,7 +338,7 @@ func (m *Machine) StartSnapshot() { m.snapshot = m.state.Freeze() }
 func (m *Machine) StepSnapshot(int) (done bool) { return true }
 
 // TakeSnapshot returns the job that encodes the state frozen by StartSnapshot.
-func (m *Machine) TakeSnapshot() set.SnapshotJob {
+func (m *Machine) TakeSnapshot() maintain.SnapshotJob {
 	job := snapshotJob{m.snapshot}
 	m.snapshot = nil
 	return job
@@ -397,7 +398,8 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	m.announceRecords()
 }
 
-// CostlyChanges implements set.CostlyChangeCounter. Every change of the metadata counts, because it is validated and audited.
+// CostlyChanges implements maintain.CostlyChangeCounter. Every change of the metadata counts, because it is
+// validated and audited.
 func (m *Machine) CostlyChanges() uint64 { return m.changes }
 
 // applyAll applies a batch and returns the replies. Each reply carries the version after the whole batch, because only that table is

@@ -17,6 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/observe/slow"
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/datadir"
@@ -38,7 +39,7 @@ type Storage struct {
 	EraseDeadline time.Duration
 	// HasRoom reports whether the free space of the disk is above the soft watermark.
 	HasRoom func() bool
-	// Room is set.Config.Room.
+	// Room is maintain.Settings.Room.
 	Room func() uint64
 	// CheckSpace is set.Config.CheckSpace.
 	CheckSpace func() (level set.Space, free uint64)
@@ -118,7 +119,7 @@ type Manager struct {
 	hostingMu chan struct{}
 	refused   flow.Recent
 	reads     *semaphore.Weighted
-	diskLoad  set.DiskLoad
+	diskLoad  disk.Load
 }
 
 // NewManager returns a Manager. It opens no replica until Open is called.
@@ -214,7 +215,8 @@ func (m *Manager) setDir(id api.SetID) string {
 	return datadir.SetDir(m.cfg.DataDir, id)
 }
 
-// scrubRate converts the option to the convention of set.Config, where 0 means the default and a negative rate disables scrubbing.
+// scrubRate converts the option to the convention of maintain.Settings, where 0 means the default and a negative
+// rate disables scrubbing.
 func (m *Manager) scrubRate() int {
 	if m.cfg.Storage.ScrubRate == 0 {
 		return -1

@@ -18,6 +18,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/datadir"
@@ -280,11 +281,14 @@ func (m *Manager) openReplica(o *pendingReplica) error {
 	h.Raft, err = set.NewReplica(set.Config{
 		Set: h.ID, Node: m.cfg.Self, Incarnation: rand.Uint32(), Machine: machine, Store: st, Logger: m.cfg.Logger, Replicas: h.replicas,
 		Newcomer: o.newcomer, SavedVote: m.previousVote(h.ID),
-		FetchRate: int(m.cfg.Storage.FetchRate), ScrubRate: m.scrubRate(), ScrubPause: m.cfg.Storage.ScrubPause, DirectWrites: m.cfg.Storage.DirectWrites,
+		FetchRate: int(m.cfg.Storage.FetchRate), DirectWrites: m.cfg.Storage.DirectWrites,
 		LeaderDirectWrites: m.cfg.Storage.LeaderDirectWrites,
-		EraseDeadline:      m.cfg.Storage.EraseDeadline, ClockJumps: m.clockJumps(), ReceiveTime: m.cfg.Network.ReceiveTime,
+		ClockJumps:         m.clockJumps(), ReceiveTime: m.cfg.Network.ReceiveTime,
 		SendWindow: m.cfg.Network.SendWindow, CheckSpace: m.cfg.Storage.CheckSpace,
-		Room: m.cfg.Storage.Room, DiskLoad: &m.diskLoad,
+		Maintenance: maintain.Settings{
+			ScrubRate: m.scrubRate(), ScrubPause: m.cfg.Storage.ScrubPause, EraseDeadline: m.cfg.Storage.EraseDeadline,
+			Room: m.cfg.Storage.Room, DiskLoad: &m.diskLoad,
+		},
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("set %d: %w", h.ID, err), st.Close())

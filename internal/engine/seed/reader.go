@@ -9,7 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
-	"github.com/opencmq/cmq/internal/raft/set"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -169,7 +169,7 @@ func (s *Seed) locate(index *msgindex.Log, limit int) (list []seedMessage, refs 
 // no replica has the message.
 func (r *Reader) Repair(u *Unreadable, done func(error)) {
 	failed := func(why error) {
-		if errors.Is(why, set.ErrLost) {
+		if errors.Is(why, maintain.ErrLost) {
 			done(ErrLost)
 			return
 		}

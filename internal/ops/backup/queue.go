@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
 )
@@ -166,7 +167,7 @@ func (r *setRestore) serve(shards map[api.ShardID]bool, lost store.RefSet) (_ *e
 		for _, ref := range refs {
 			lost.Add(ref)
 		}
-		done(nil, set.ErrLost)
+		done(nil, maintain.ErrLost)
 	}
 	cfg.Read = func(done func(error)) { done(nil) }
 	cfg.Go = func(work, then func()) {

@@ -22,7 +22,7 @@ const (
 	PinExpiry = 30 * time.Second
 )
 
-// References reads a state machine's references to messages; see set.References.
+// References reads a state machine's references to messages; see maintain.References.
 type References interface {
 	Runs(key msgindex.Key, lo, hi uint64, limit int) ([]msgindex.Run, error)
 	WreckRefs(key msgindex.Key, lo, hi uint64, limit int) []byte

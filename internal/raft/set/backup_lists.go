@@ -2,6 +2,7 @@ package set
 
 import (
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/serve"
 )
@@ -17,13 +18,13 @@ var ErrOldBackupCommand = api.ErrUnsupported("this backup command is too old for
 func (r *Replica) readList(x *serve.Pin, q *fetch.Request, a *fetch.Response, reply func(Now)) {
 	var failure error
 	r.answering++
-	r.jobs = append(r.jobs, &Job{
-		Class: Reader, Bytes: fetch.PartBytes,
-		run: func() error {
+	r.jobs = append(r.jobs, &disk.Job{
+		Class: disk.Reader, Bytes: fetch.PartBytes,
+		Work: func() error {
 			failure = x.ReadList(r.machine, q, a)
 			return nil
 		},
-		done: func(now Now, _ error) {
+		Done: func(now Now, _ error) {
 			r.answering--
 			if failure != nil {
 				r.log.Warn("the messages for a backup cannot be listed", "index", x.Index, "err", failure)

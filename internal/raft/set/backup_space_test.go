@@ -22,7 +22,7 @@ func newBackupScene(t *testing.T) *backupScene {
 	c := newSet(t, 1)
 	s := &backupScene{testSet: c, l: c.leader()}
 	c.fillUp(s.l, 600)
-	s.l.r.snapshotter.request(1)
+	s.l.r.files.RequestSnapshots(1)
 	c.tick(4)
 	return s
 }
@@ -106,16 +106,17 @@ func TestPurgeOfTheLogWaitsForABackupWithoutSnapshots(t *testing.T) {
 	s := newBackupScene(t)
 	r := s.l.r
 	s.pin()
+	purged := r.last
 	r.PurgeLog()
 	s.tick(10)
 	s.pin() // a snapshot that covers the purged entries
-	latest := r.snapshotter.since
+	latest := s.l.m.snapshots
 	s.tick(int(3 * lowSpaceSnapshotInterval / TickInterval))
-	require.NotZero(t, r.scrub.retired)
-	require.Equal(t, latest, r.snapshotter.since, "no further snapshot")
+	require.LessOrEqual(t, s.l.st.Log().FirstIndex(), purged)
+	require.Equal(t, latest, s.l.m.snapshots, "no further snapshot")
 
 	s.tick(int(serve.PinExpiry / TickInterval))
-	require.Zero(t, r.scrub.retired, "the purge ends after the backup")
+	require.Greater(t, s.l.st.Log().FirstIndex(), purged, "the purge ends after the backup")
 }
 
 func TestRepairOfAnArchiveFileWaitsForABackupWithoutSnapshots(t *testing.T) {
@@ -123,15 +124,15 @@ func TestRepairOfAnArchiveFileWaitsForABackupWithoutSnapshots(t *testing.T) {
 	s := &backupScene{testSet: c, l: l}
 	s.pin()
 	l.corruptFile(t, l.archived()[0], 50)
-	l.r.scrub.startSoon()
+	l.scrubSoon()
 	s.tick(10)
-	latest := l.r.snapshotter.since
+	latest := l.m.snapshots
 	s.tick(10)
-	require.NotEmpty(t, l.r.scrub.damaged)
-	require.Equal(t, latest, l.r.snapshotter.since, "no further snapshot")
+	require.False(t, l.r.files.Completeness().Complete())
+	require.Equal(t, latest, l.m.snapshots, "no further snapshot")
 
 	s.tick(int(serve.PinExpiry / TickInterval))
-	require.Empty(t, l.r.scrub.damaged, "the repair ends after the backup")
+	require.True(t, l.r.files.Completeness().Complete(), "the repair ends after the backup")
 	require.Empty(t, l.lost())
 }
 

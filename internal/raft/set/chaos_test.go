@@ -89,7 +89,7 @@ func (s *chaos) step() {
 		if u := s.members[s.unlucky]; u.up && u.err == nil {
 			s.logf("flip %s", s.flipAnywhere(s.rng, u, true, "hardstate"))
 			if s.rng.IntN(3) == 0 {
-				u.r.suspect(uint64(s.rng.IntN(int(u.r.last) + 1)))
+				u.r.files.Suspect(uint64(s.rng.IntN(int(u.r.last) + 1)))
 			}
 		}
 	case 9:

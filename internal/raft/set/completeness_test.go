@@ -10,7 +10,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/fetch"
-	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 )
 
 func (c *testSet) elapse(d time.Duration) { c.tick(int(d / TickInterval)) }
@@ -59,14 +59,14 @@ func TestDownloadOmitsNothingWhilePeersDoNotAnswer(t *testing.T) {
 func TestSkippedMessagesAreFoundAndFetched(t *testing.T) {
 	c := withIncompleteNode3(t)
 	m := c.members[3]
-	require.Equal(t, Completeness{Checking: true}, m.r.Status(c.clock()).Messages)
+	require.Equal(t, maintain.Completeness{Checking: true}, m.r.Status(c.clock()).Messages)
 	c.tick(1)
-	require.Equal(t, Completeness{Missing: len(m.lost())}, m.r.Status(c.clock()).Messages)
+	require.Equal(t, maintain.Completeness{Missing: len(m.lost())}, m.r.Status(c.clock()).Messages)
 
 	c.elapse(2 * time.Minute) // an idle set takes no more snapshots after this
-	require.Equal(t, Completeness{Missing: len(m.lost())}, m.r.Status(c.clock()).Messages)
+	require.Equal(t, maintain.Completeness{Missing: len(m.lost())}, m.r.Status(c.clock()).Messages)
 	c.lose = nil
-	c.elapse(2 * refetchDelay)
+	c.elapse(2 * maintain.RefetchDelay)
 	require.True(t, m.r.Status(c.clock()).Messages.Complete())
 	c.requireIntact()
 }
@@ -78,13 +78,13 @@ func TestLargeLossDoesNotCostAFullScanForEachFetch(t *testing.T) {
 	slices.Sort(segments)
 	c.removeFiles(2, segments[0]) // far from the others
 	c.removeFiles(2, segments[len(segments)-8:len(segments)-2]...)
-	c.lose, m.r.maxMissing = carriesMessages, 2
+	c.lose, m.r.files.MaxMissing = carriesMessages, 2
 	c.snapshotOn(m)
 	require.Equal(t, 2, m.r.Status(c.clock()).Messages.Missing)
 
 	before := m.st.CheckedRefs()
 	c.lose = nil
-	c.elapse(2 * refetchDelay)
+	c.elapse(2 * maintain.RefetchDelay)
 	require.True(t, m.r.Status(c.clock()).Messages.Complete())
 	scans := float64(m.st.CheckedRefs()-before) / float64(len(m.m.living()))
 	require.Less(t, scans, 9.0, "for 17 fetches")
@@ -95,58 +95,8 @@ func TestLargeLossDoesNotCostAFullScanForEachFetch(t *testing.T) {
 func TestDeletingTheMissingMessagesCompletesAReplica(t *testing.T) {
 	c := withIncompleteNode3(t)
 	c.propose(c.leader(), "clear")
-	c.elapse(refetchDelay)
+	c.elapse(maintain.RefetchDelay)
 	require.True(t, c.members[3].r.Status(c.clock()).Messages.Complete())
-}
-
-func TestSnapshotScansFullyOnlyIfThereAreDoubts(t *testing.T) {
-	for name, row := range map[string]struct {
-		prepare func(m *member)
-		scans   bool
-	}{
-		"complete":           {func(*member) {}, false},
-		"absent messages":    {func(m *member) { m.r.completer.absent = store.RefSet{} }, true},
-		"damaged references": {func(m *member) { m.r.completer.partial = true }, true},
-		"absent messages and full buffers": {func(m *member) {
-			m.r.completer.absent = store.RefSet{}
-			m.m.buffersFull = true
-		}, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			c, l := withSettledArchive(t)
-			row.prepare(l)
-			before := l.st.CheckedRefs()
-			c.propose(l, "a")
-			if !l.m.buffersFull {
-				c.snapshotOn(l)
-			}
-			require.Equal(t, l.r.applied, l.r.snapshotter.last)
-			require.Equal(t, row.scans, l.st.CheckedRefs()-before >= uint64(len(l.m.living())))
-		})
-	}
-}
-
-func TestReplicaThatAlwaysNeedsASnapshotStillScansDaily(t *testing.T) {
-	c, l := withManyFiles(t)
-	backlog, before := uint64(len(l.m.living())), l.st.CheckedRefs()
-	l.r.completer.daily.at = c.now
-	var jobs string
-	for turns := 0; l.r.completer.daily.at != 0; turns++ {
-		require.Less(t, turns, 100, "the scan does not end")
-		l.r.snapshotter.request(1)
-		for _, j := range l.r.Ready(c.clock()).Jobs {
-			kind := "snapshot "
-			if l.r.completer.daily.yield != nil {
-				kind = "scan "
-			}
-			jobs += kind
-			require.True(t, l.r.Status(c.clock()).Messages.Complete())
-			j.Run()
-			l.r.Done(c.clock(), j)
-		}
-	}
-	require.Regexp(t, "^(scan snapshot )+scan $", jobs)
-	require.Equal(t, backlog, l.st.CheckedRefs()-before, "each part resumes where the previous one has ended")
 }
 
 // withOnlyCopyOnNode3 returns a set in which node 3 is down, and the others have lost their archive files.
@@ -171,7 +121,7 @@ func TestMessagesCountAsMissingUntilEveryPeerHasAnswered(t *testing.T) {
 	c.elapse(time.Minute)
 	for id, m := range c.members {
 		require.NotEmpty(t, m.lost())
-		require.Equal(t, Completeness{}, m.r.Status(c.clock()).Messages, "node %d has all that there is", id)
+		require.Equal(t, maintain.Completeness{}, m.r.Status(c.clock()).Messages, "node %d has all that there is", id)
 	}
 }
 
@@ -184,7 +134,7 @@ func TestReplicaStaysInSetWhileOthersLackMessages(t *testing.T) {
 		c.elapse(2 * abandonAfter)
 		require.Equal(t, c.voters, voters(c))
 		c.lose = nil
-		c.elapse(2 * refetchDelay)
+		c.elapse(2 * maintain.RefetchDelay)
 		require.Equal(t, []api.NodeID{1, 3}, voters(c))
 		c.has(c.members[3])
 	})
@@ -211,7 +161,7 @@ func TestDamagedFileIsKeptWhilePeersDoNotAnswer(t *testing.T) {
 	require.Equal(t, len(m.lost()), m.r.Status(c.clock()).Messages.Missing)
 
 	c.lose = nil
-	c.elapse(2 * refetchDelay)
+	c.elapse(2 * maintain.RefetchDelay)
 	require.True(t, m.r.Status(c.clock()).Messages.Complete())
 	c.requireIntact()
 }
@@ -229,23 +179,9 @@ func TestRestartDoesNotForgetDamagedMessages(t *testing.T) {
 		require.False(t, m.r.Status(c.clock()).Messages.Complete())
 	}
 	c.lose = nil
-	c.elapse(2 * refetchDelay)
+	c.elapse(2 * maintain.RefetchDelay)
 	require.True(t, m.r.Status(c.clock()).Messages.Complete())
 	require.False(t, m.st.MarkedDamaged())
-}
-
-func TestScanIsRepeatedIfAFetchHasOutdatedIt(t *testing.T) {
-	c := withIncompleteNode3(t)
-	m := c.members[3]
-	c.tick(1)
-	m.r.completer.fetch.cancel()
-	m.r.completer.fetch = nil
-	scan := m.r.completer.newScan(m.r)
-	require.NoError(t, scan.run(m.st, m.m.living(), func(int) error { return nil }))
-	m.r.completer.addAbsent(m.r, m.lost())
-	m.r.completer.record(m.r, scan)
-	c.tick(1)
-	require.True(t, m.r.Status(c.clock()).Messages.Complete())
 }
 
 func TestFollowerLagsByTimeAndNotByEntries(t *testing.T) {
@@ -261,29 +197,4 @@ func TestFollowerLagsByTimeAndNotByEntries(t *testing.T) {
 	c.lose = nil
 	c.elapse(time.Second)
 	require.False(t, c.members[3].r.Status(c.clock()).Lagging)
-}
-
-func TestOverflowingBuffersInterruptTheWalksOfASnapshotJob(t *testing.T) {
-	for space, interrupted := range map[Space]bool{SpaceOK: true, SpaceSoft: false} {
-		c := smallSnapshots(t)
-		l := c.elect(1)
-		l.r.SetSpace(space)
-		c.propose(l, "a")
-		c.tick(2)
-		l.m.overflows, l.r.completer.absent = true, store.RefSet{} // a scan resets absent
-		c.hold[1] = true
-		l.r.snapshotter.request(1)
-		c.tick(4)
-		require.True(t, l.r.snapshotter.running)
-		c.hold[1] = false
-		c.tick(2)
-		require.Equal(t, l.r.applied, l.r.snapshotter.last, "the snapshot is saved")
-		require.Equal(t, interrupted, l.r.completer.absent != nil)
-
-		l.m.overflows = false
-		l.r.snapshotter.request(1)
-		c.tick(2)
-		require.Nil(t, l.r.completer.absent)
-		c.requireIntact()
-	}
 }

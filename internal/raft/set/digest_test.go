@@ -56,7 +56,7 @@ func TestFencedReplicaKeepsItsLog(t *testing.T) {
 	bad := c.members[2]
 	for range 2 {
 		c.fillUp(l, 60)
-		bad.r.snapshotter.request(2)
+		bad.r.files.RequestSnapshots(2)
 		c.tick(50)
 	}
 	log := bad.st.Log()
@@ -103,7 +103,7 @@ func TestDigestFromBeforeRestartIsDiscarded(t *testing.T) {
 	require.NotEqual(t, l.r.digests.sums[index][1], l.r.digests.sums[index][2], "node 2 sent a wrong checksum")
 	healed.m.corruption = 0
 	c.propose(l, "dead")
-	healed.r.snapshotter.request(2)
+	healed.r.files.RequestSnapshots(2)
 	c.tick(40)
 	c.crash(2)
 	c.boot(2)
@@ -203,7 +203,7 @@ func TestWrongStateOutlivesARestartAndIsFound(t *testing.T) {
 	c.partitioned[[2]api.NodeID{3, 1}], c.partitioned[[2]api.NodeID{3, 2}] = true, true // the peers do not learn of it yet
 	c.lose = func(_ api.NodeID, e Envelope) bool { return e.Digest != nil }
 	c.fillUp(l, 100)
-	bad.r.snapshotter.request(2)
+	bad.r.files.RequestSnapshots(2)
 	c.tick(40)
 	require.Zero(t, bad.r.generation)
 	c.crash(3)

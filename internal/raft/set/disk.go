@@ -1,60 +1,25 @@
 package set
 
 import (
-	"errors"
-	"syscall"
-
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/store/segment"
 )
 
-// Job is work that blocks on the disk. Any goroutine may call Run. The driver must then pass the job to Replica.Done.
-//
-// Disk jobs must run one at a time, in order. The same holds for Maintenance jobs, which run concurrently with Disk jobs. Reader and
-// Scrub jobs may run at any time.
-type Job struct {
-	Class JobClass
-	Bytes int // approximate amount written or read
-	run   func() error
-	done  func(now Now, err error)
-	err   error
-}
-
-// JobClass tells which goroutine should run a job.
-type JobClass uint8
-
-const (
-	Disk        JobClass = iota // changes the store
-	Reader                      // reads from the store
-	Maintenance                 // writes a snapshot and compacts files; long and throttled
-	Scrub                       // reads all files slowly; at most one runs at a time
-)
-
-// Run does the work.
-func (j *Job) Run() { j.err = j.run() }
-
 // Done processes the result of a job that has run.
-func (r *Replica) Done(now Now, j *Job) {
+func (r *Replica) Done(now Now, j *disk.Job) {
 	defer r.recoverDamage()
-	j.done(now, j.err)
+	j.Finish(now)
 }
 
-// onDisk queues a Disk job and calls then if the job succeeds.
-func (r *Replica) onDisk(run func() error, then func(now Now)) {
-	r.jobs = append(r.jobs, &Job{Class: Disk, Bytes: fetch.PartBytes, run: run, done: func(now Now, err error) { r.afterJob(now, err, then) }})
-}
-
-// afterJob calls then if a job succeeded. Exhausted space or file handles are temporary: the error is ignored, and the unfinished
-// work is found again later. Any other error stops the replica.
-func (r *Replica) afterJob(now Now, err error, then func(now Now)) {
-	switch {
-	case err == nil:
-		then(now)
-	case !isResourceExhausted(err):
+// failIfPermanent stops the replica after an error of a job. Exhausted space or file handles are temporary: that error
+// is ignored, and the unfinished work is found again later.
+func (r *Replica) failIfPermanent(err error) {
+	if err != nil && !disk.IsResourceExhausted(err) {
 		r.fail(err)
 	}
 }
@@ -103,7 +68,7 @@ func (r *Replica) startAppend(now Now) bool {
 	if r.disk != nil || r.full != nil || len(r.appendQueue) == 0 || r.failed != nil || r.appendDeferred(now) {
 		return false
 	}
-	if r.appendQueue[0].GetSnapshot() != nil && !r.snapshotter.halt() {
+	if r.appendQueue[0].GetSnapshot() != nil && !r.files.Halt() {
 		return false // the background job for the old state must end before that state is replaced
 	}
 	g := r.takeGroup()
@@ -136,9 +101,9 @@ func (r *Replica) appendGroup(now Now, g *writeGroup) {
 		uncached = r.cfg.LeaderDirectWrites
 	}
 	check := r.maybeSpaceCheck(g.bytes)
-	r.startDisk(now, &Job{
-		Class: Disk, Bytes: g.bytes,
-		run: func() error {
+	r.startDisk(now, &disk.Job{
+		Class: disk.Write, Bytes: g.bytes,
+		Work: func() error {
 			log.SetDirectIO(uncached)
 			err := log.Append(g.entries, g.hard, true)
 			if check != nil {
@@ -146,7 +111,7 @@ func (r *Replica) appendGroup(now Now, g *writeGroup) {
 			}
 			return err
 		},
-		done: func(now Now, err error) {
+		Done: func(now Now, err error) {
 			// The acknowledgement of this write carries the level to the leader. Only the periodic check lowers the level.
 			if check != nil && check.level > r.disks.local {
 				r.SetSpace(check.level)
@@ -154,7 +119,7 @@ func (r *Replica) appendGroup(now Now, g *writeGroup) {
 			}
 			if err == nil {
 				r.disks.recordSync(r, now)
-				r.sorter.recordWrite(now, g.bytes, now.Mono-r.diskSince)
+				r.files.RecordWrite(now, g.bytes, now.Mono-r.diskSince)
 			}
 			if generation != r.generation {
 				g.responses = nil // these acknowledgements belong to a RawNode that a repair has discarded
@@ -164,7 +129,7 @@ func (r *Replica) appendGroup(now Now, g *writeGroup) {
 	})
 }
 
-func (r *Replica) startDisk(now Now, j *Job) {
+func (r *Replica) startDisk(now Now, j *disk.Job) {
 	r.disk, r.diskSince, r.stalled = j, now.Mono, 0
 	r.jobs = append(r.jobs, j)
 }
@@ -239,7 +204,7 @@ func (g *writeGroup) add(m *raftpb.Message) {
 func (r *Replica) appended(now Now, g *writeGroup, err error) {
 	r.disk = nil
 	switch {
-	case isResourceExhausted(err):
+	case disk.IsResourceExhausted(err):
 		if r.rn == nil {
 			return
 		}
@@ -276,7 +241,7 @@ func (r *Replica) apply(now Now, m *raftpb.Message) {
 
 func (r *Replica) applyEntry(now Now, e *raftpb.Entry) {
 	r.applied, r.appTerm = e.GetIndex(), e.GetTerm()
-	r.snapshotter.bytes += len(e.GetData()) + entryOverhead
+	r.files.RecordApplied(len(e.GetData()) + entryOverhead)
 	switch e.GetType() {
 	case raftpb.EntryNormal:
 		data := e.GetData()
@@ -312,25 +277,6 @@ func confChange(e *raftpb.Entry) (raftpb.ConfChangeI, error) {
 	}
 	cc := new(raftpb.ConfChangeV2)
 	return cc, proto.Unmarshal(e.GetData(), cc)
-}
-
-// isResourceExhausted reports whether an error is temporary and the operation had no effect: the disk was full or read-only, or no
-// file handles were left.
-func isResourceExhausted(err error) bool {
-	if errors.Is(err, segment.ErrFailed) {
-		return false
-	}
-	for _, e := range []error{segment.ErrNoSpace, syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE, syscall.EROFS} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
-}
-
-// diskFull reports whether the error means that the disk or the quota is full.
-func diskFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
 var _ raft.Storage = (*storage)(nil)

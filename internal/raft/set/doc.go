@@ -21,7 +21,7 @@
 //
 //   - A replica that lags too far is seeded from a snapshot (snapshot_download.go).
 //   - A replica that has lost acknowledged data is repaired before it votes again (repair.go).
-//   - Corrupted files are found and repaired in the background (scrub.go).
+//   - Package maintain takes snapshots, and compacts, checks and repairs the files (maintenance.go).
 //   - The replicas' states are compared by checksum (digest.go).
 //
 // In this package a snapshot is the state machine's saved state at one log index. Raft's snapshot message is always called MsgSnap.

@@ -10,14 +10,15 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
-func (l *list) TakeDeletions() Deletions {
+func (l *list) TakeDeletions() maintain.Deletions {
 	changed := l.takenAt != l.index
 	l.takenAt = l.index
-	return Deletions{Any: changed}
+	return maintain.Deletions{Any: changed, UnknownDelay: changed && l.seeded}
 }
 func (l *list) ErasureHold() string                       { return "" }
 func (l *list) EraseTraces(uint64, func(int) error) error { return nil }
@@ -123,22 +124,13 @@ func TestUnlistedFileIsKeptAndReported(t *testing.T) {
 	require.Zero(t, m.r.Status(c.clock()).Erasure)
 }
 
-// seededList is a machine whose deletions come from a seed of the other site.
-type seededList struct{ Erasable }
-
-func (l seededList) TakeDeletions() Deletions {
-	d := l.Erasable.TakeDeletions()
-	d.UnknownDelay = d.Any
-	return d
-}
-
 func TestRestartThatReplaysASeedIsNotOverdue(t *testing.T) {
 	c, leader, m := newErasingSet(t)
 	c.propose(leader, "clear")
 	c.tick(2)
 	c.crash(m.id)
 	c.boot(m.id)
-	m.r.eraser.machine = seededList{m.r.eraser.machine}
+	m.m.seeded = true
 	for range deadlineTicks / 4 {
 		c.tick(1)
 		require.Zero(t, m.r.Status(c.clock()).Erasure)

@@ -6,6 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/segment"
@@ -107,7 +108,7 @@ func ReplayLog(st *store.Store, m Machine) (index, term uint64, err error) {
 // takeSnapshot synchronously encodes the machine's state into snapshot and passes it to save.
 func takeSnapshot(m Machine, snapshot *store.Snapshot, save func(store.Snapshot) error) error {
 	m.StartSnapshot()
-	for !m.StepSnapshot(sliceBytes) {
+	for !m.StepSnapshot(maintain.SliceBytes) {
 	}
 	job := m.TakeSnapshot()
 	parts, files, _, err := job.Run(func(int) error { return nil })

@@ -45,7 +45,7 @@ func TestFullReplicaCatchesUpFromSnapshot(t *testing.T) {
 	c := smallSnapshots(t)
 	l, small := c.elect(1), c.members[3]
 	c.fillUp(l, 20)
-	small.r.snapshotter.request(1) // also creates the ballast
+	small.r.files.RequestSnapshots(1) // also creates the ballast
 	c.tick(4)
 	small.disk.SetBudget(small.disk.Used() + 100<<10)
 	for i := range 600 {
@@ -80,7 +80,7 @@ func TestFullLeaderKeepsNoLogForLaggingReplica(t *testing.T) {
 		l.r.SetSpace(level)
 		c.members[2].r.SetSpace(level)
 		c.fillUp(l, 300)
-		l.r.snapshotter.request(2)
+		l.r.files.RequestSnapshots(2)
 		c.tick(4)
 		require.Equal(t, level == SpaceOK, l.st.Log().FirstIndex() < 30, "%v: the log begins at %d", level, l.st.Log().FirstIndex())
 	}

@@ -3,6 +3,7 @@ package set
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,8 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/observe/slow"
+	"github.com/opencmq/cmq/internal/raft/disk"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 )
 
 // TickInterval is the interval of Raft's clock. With an election timeout of 12 ticks, a silent leader is replaced 0.65 s after its
@@ -42,8 +45,8 @@ type Host struct {
 	wakeThreshold atomic.Int64 // how many more ExecForNextEntry requests may arrive without waking the loop
 	wake          chan struct{}
 
-	disk        chan *Job
-	maintenance chan *Job
+	disk        chan *disk.Job
+	maintenance chan *disk.Job
 	status      atomic.Pointer[Status]
 	changed     atomic.Pointer[chan struct{}] // see Changed
 	stop        context.CancelFunc
@@ -83,8 +86,11 @@ func (t *timedFunc) Run(now int64) { t.f(now) }
 // NewHost starts the goroutines. The Replica belongs to the Host from now on.
 func NewHost(r *Replica, cfg HostConfig) *Host {
 	ctx, stop := context.WithCancel(context.Background())
-	h := &Host{cfg: cfg, r: r, wake: make(chan struct{}, 1), disk: make(chan *Job, 64), maintenance: make(chan *Job, 16), stop: stop, stopped: ctx.Done()}
-	r.pause = h.pauser(ctx)
+	h := &Host{
+		cfg: cfg, r: r, wake: make(chan struct{}, 1), stop: stop, stopped: ctx.Done(),
+		disk: make(chan *disk.Job, 64), maintenance: make(chan *disk.Job, 16),
+	}
+	r.files.Pause = h.pauser(ctx)
 	ch := make(chan struct{})
 	h.changed.Store(&ch)
 	h.publish(h.now(), true)
@@ -230,19 +236,19 @@ func (h *Host) dispatch(ctx context.Context, out Output) {
 	}
 	for _, j := range out.Jobs {
 		switch j.Class {
-		case Reader, Scrub:
+		case disk.Reader, disk.Scrub:
 			h.done.Go(func() {
 				h.finish(j)
 			})
-		case Maintenance:
+		case disk.Maintenance:
 			submitJob(ctx, h.maintenance, j)
-		case Disk:
+		case disk.Write:
 			submitJob(ctx, h.disk, j)
 		}
 	}
 }
 
-func submitJob(ctx context.Context, to chan<- *Job, j *Job) {
+func submitJob(ctx context.Context, to chan<- *disk.Job, j *disk.Job) {
 	select {
 	case to <- j:
 	case <-ctx.Done():
@@ -250,7 +256,7 @@ func submitJob(ctx context.Context, to chan<- *Job, j *Job) {
 }
 
 // work runs jobs, one after the other.
-func (h *Host) work(ctx context.Context, jobs <-chan *Job) {
+func (h *Host) work(ctx context.Context, jobs <-chan *disk.Job) {
 	defer h.done.Done()
 	for {
 		select {
@@ -269,7 +275,7 @@ func (h *Host) pauser(ctx context.Context) func(time.Duration) error {
 			return ctx.Err()
 		}
 		if clock.Sleep(ctx, h.cfg.Clock, d) != nil {
-			return errStop
+			return disk.ErrStop
 		}
 		return nil
 	}
@@ -278,21 +284,21 @@ func (h *Host) pauser(ctx context.Context) func(time.Duration) error {
 // Serial runs f on the goroutine that appends to the log, and waits for it. Background jobs use it through store.Options.Serial.
 func (h *Host) Serial(f func() error) error {
 	done := make(chan error, 1)
-	j := &Job{Class: Disk, run: func() error { done <- f(); return nil }, done: func(Now, error) {}}
+	j := &disk.Job{Class: disk.Write, Work: func() error { done <- f(); return nil }, Done: func(Now, error) {}}
 	select {
 	case h.disk <- j:
 	case <-h.stopped:
-		return errStop
+		return disk.ErrStop
 	}
 	select {
 	case err := <-done:
 		return err
 	case <-h.stopped:
-		return errStop
+		return disk.ErrStop
 	}
 }
 
-func (h *Host) finish(j *Job) {
+func (h *Host) finish(j *disk.Job) {
 	j.Run()
 	h.Exec(func(now Now) { h.r.Done(now, j) })
 }
@@ -317,5 +323,40 @@ func (h *Host) publish(now Now, ticked bool) {
 	if old != nil && (old.Leader != s.Leader || old.Leading != s.Leading || old.CaughtUp != s.CaughtUp || old.Outside != s.Outside || old.Members.Changing != s.Members.Changing) {
 		ch := make(chan struct{})
 		close(*h.changed.Swap(&ch))
+	}
+}
+
+// CheckFiles checks that the replica's files exist. If it returns nil, Status includes the result.
+func (h *Host) CheckFiles(ctx context.Context) error {
+	var check *maintain.FileCheck
+	if err := h.execAndWait(ctx, func(Now) { check = h.r.files.CheckFiles() }); err != nil {
+		return err
+	}
+	if err := h.await(ctx, check.Done); err != nil {
+		return err
+	}
+	return errors.Join(check.Err, h.execAndWait(ctx, func(now Now) { h.publish(now, true) }))
+}
+
+func (h *Host) execAndWait(ctx context.Context, call func(Now)) error {
+	done := make(chan struct{})
+	queued := h.Exec(func(now Now) {
+		defer close(done)
+		call(now)
+	})
+	if !queued {
+		return api.ErrStopping
+	}
+	return h.await(ctx, done)
+}
+
+func (h *Host) await(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+		return nil
+	case <-h.stopped:
+		return api.ErrStopping
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }

@@ -1,6 +1,7 @@
 package set
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/archive"
@@ -15,22 +17,22 @@ import (
 )
 
 // checkFiles runs one check on the replica, and none of the jobs that follow from it.
-func (c *testSet) checkFiles(m *member) Completeness {
-	check := m.r.files.request()
+func (c *testSet) checkFiles(m *member) maintain.Completeness {
+	check := m.r.files.CheckFiles()
 	for _, j := range m.r.Ready(c.clock()).Jobs {
 		j.Run()
 		m.r.Done(c.clock(), j)
 	}
-	<-check.done
-	require.NoError(c.t, check.err)
-	return m.r.completeness()
+	<-check.Done
+	require.NoError(c.t, check.Err)
+	return m.r.files.Completeness()
 }
 
 // requireRepaired requires that the replica is complete, and also has everything after a power cut.
 func (c *testSet) requireRepaired(m *member) {
 	c.t.Helper()
 	require.NoError(c.t, m.err)
-	require.Equal(c.t, Completeness{}, m.r.completeness())
+	require.Equal(c.t, maintain.Completeness{}, m.r.files.Completeness())
 	lost, err := m.st.LostFiles()
 	require.NoError(c.t, err)
 	require.Empty(c.t, lost)
@@ -51,14 +53,14 @@ func TestReplicaWithALostFileIsIncompleteUntilItIsRepaired(t *testing.T) {
 			require.False(t, found.Complete())
 			require.NotZero(t, found.LostFiles)
 			c.elapse(10 * time.Second)
-			require.EqualValues(t, found.LostFiles, m.r.scrub.stats.Damaged, "each file counts once")
+			require.EqualValues(t, found.LostFiles, m.r.files.ScrubStats().Damaged, "each file counts once")
 			c.requireRepaired(m)
 		})
 	}
 }
 
 func TestLostFilesAreFoundWithoutARequestOrAScrub(t *testing.T) {
-	c, _ := withManyFiles(t) // more than maxDamaged
+	c, _ := withManyFiles(t) // more than can be queued for repair
 	c.removeFiles(2, ".seg")
 	c.elapse(2 * fileCheckPause)
 	c.requireRepaired(c.members[2])
@@ -73,7 +75,7 @@ func TestLogThatIsDeletedOnAllReplicasIsCopiedFromTheOpenFiles(t *testing.T) {
 		}
 		for id, m := range c.members {
 			c.removeFiles(id, ".seg")
-			m.r.files.checkSoon()
+			m.r.files.CheckFiles()
 		}
 		c.work()
 		c.fillUp(l, 10)
@@ -123,7 +125,7 @@ func TestReferencesOfALostIndexFileAreFetched(t *testing.T) {
 	c, _ := withSettledArchive(t)
 	m, machines := c.members[2], c.refer()
 	machines[1].broken = nil
-	m.r.machine = lostIndexMachine{machines[2]}
+	m.setMachine(lostIndexMachine{machines[2]})
 	snapshot, err := m.st.LatestSnapshot()
 	require.NoError(t, err)
 	snapshot.Refs = []msgindex.File{{Name: "refs-0000000001.chunk"}}
@@ -140,37 +142,16 @@ func TestOnlyReplicaReportsALostArchiveFileOnce(t *testing.T) {
 	c.settle()
 	c.restart(1) // closes the files
 	m := c.members[1]
-	m.r.cfg.ScrubRate = -1
+	m.r.files.ScrubRate = -1
 	name := strings.TrimPrefix(m.archived()[0], "/")
 	require.NoError(t, m.fs.Rename(name, "set/away"))
 	for range 3 {
 		require.Zero(t, c.checkFiles(m).LostFiles)
 	}
-	require.EqualValues(t, 1, m.r.scrub.stats.Damaged)
-	require.Empty(t, m.r.scrub.damaged, "the operator may put the file back")
-}
-
-func TestScrubberStartsARepairBeforeItsPassEnds(t *testing.T) {
-	c, _ := withManyFiles(t)
-	m := c.members[2]
-	damaged := filesEndingIn(m, ".seg")[1 : maxDamaged+4]
-	for _, name := range damaged {
-		m.corruptFile(t, name, 50)
-	}
-	c.lose = carriesMessages
-	m.r.cfg.ScrubRate = 1 << 20
-	m.r.scrub.startSoon()
-	passes := m.r.scrub.stats.Passes
-	for len(m.r.scrub.damaged) == 0 {
-		c.tick(1)
-	}
-	require.Equal(t, passes, m.r.scrub.stats.Passes)
-	require.False(t, m.r.completeness().Complete())
-
-	for m.r.scrub.stats.Passes == passes {
-		c.tick(1)
-	}
-	require.True(t, m.r.scrub.unlisted, "the end of the pass must not forget the files beyond maxDamaged")
+	require.EqualValues(t, 1, m.r.files.ScrubStats().Damaged)
+	c.elapse(time.Minute)
+	require.NoError(t, m.fs.Rename("set/away", name))
+	c.has(m) // the file was not rewritten without its messages
 }
 
 func TestSegmentsReportedDuringARepairAreRepairedToo(t *testing.T) {
@@ -178,16 +159,17 @@ func TestSegmentsReportedDuringARepairAreRepairedToo(t *testing.T) {
 	c.fillUp(c.elect(1), 200)
 	c.tick(2)
 	m := c.members[1]
-	m.r.cfg.ScrubRate = -1
+	m.r.files.ScrubRate = -1
 	for _, name := range filesEndingIn(m, ".seg")[:3] {
 		m.corruptFile(t, name, 50)
 	}
-	m.r.scheduleRepair(c.clock(), []uint64{1}, errUnreadable)
+	errUnreadable := errors.New("unreadable")
+	m.r.files.RepairLog(c.clock(), []uint64{1}, errUnreadable)
 	require.NotNil(t, m.r.pendingRepair)
-	m.r.scheduleRepair(c.clock(), []uint64{2}, errUnreadable)
-	require.False(t, m.r.completeness().Complete())
+	m.r.files.RepairLog(c.clock(), []uint64{2}, errUnreadable)
+	require.False(t, m.r.files.Completeness().Complete())
 	m.r.enterRepair(errUnreadable, &repair.Repair{Segments: []uint64{1}})
-	m.r.scheduleRepair(c.clock(), []uint64{3}, errUnreadable)
+	m.r.files.RepairLog(c.clock(), []uint64{3}, errUnreadable)
 	c.elapse(5 * time.Second)
 	require.NoError(t, m.st.Scrub(func(int) error { return nil }, func(d store.Damage) { t.Errorf("left: %v", d) }))
 	c.requireRepaired(m)

@@ -1,13 +1,15 @@
 package set
 
 import (
-	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
 // Machine is the state machine that a set replicates, together with the leader's request handling. All methods except Live are
 // called by the goroutine that drives the Replica. optional.go has the interfaces that a Machine may implement too.
 type Machine interface {
+	maintain.Machine
+
 	// Apply applies the committed entry. Calls come in log order without gaps; data is nil for the empty entry
 	// with which raft begins a term. The machine may keep data and must not change it.
 	Apply(index, term uint64, data []byte)
@@ -40,28 +42,7 @@ type Machine interface {
 	// Digest returns a checksum of everything applied so far. It is equal on all replicas that have applied the same entries.
 	Digest() uint64
 
-	// StartSnapshot starts a snapshot of the state after the last applied entry. Entries that are applied while it is encoded are
-	// not part of it. Only one snapshot is in progress at a time.
-	StartSnapshot()
-	// StepSnapshot encodes about limit bytes of the snapshot and reports whether encoding is complete.
-	StepSnapshot(limit int) (done bool)
-	// TakeSnapshot returns the job that does the disk work for the encoded snapshot.
-	TakeSnapshot() SnapshotJob
 	// Restore replaces the state with a snapshot taken after the entry at index, and discards any snapshot in progress. Empty data
 	// is the snapshot of an empty set.
 	Restore(index uint64, snapshot []byte, files []msgindex.File) error
-	// Live returns the messages that a snapshot needs, without restoring it, or nil for a machine without messages. files are the
-	// snapshot's reference files with their local names. Any goroutine may call Live.
-	Live(snapshot []byte, files []msgindex.File) (store.Live, error)
-}
-
-// SnapshotJob is the part of taking a snapshot that runs in the background.
-type SnapshotJob interface {
-	// Run writes the snapshot's reference files and returns the parts of the snapshot itself, which the caller saves. live is valid
-	// until Done, and nil for a machine without messages. Run reports the bytes that it reads and writes to throttle, and ends if
-	// throttle returns an error.
-	Run(throttle func(bytes int) error) (parts [][]byte, files []msgindex.File, live store.Live, err error)
-	// Done is called on the goroutine that drives the Replica, with the error from Run or from saving the snapshot. After an error
-	// the machine must behave as if the snapshot had never been started.
-	Done(err error)
 }

@@ -57,7 +57,7 @@ func (r *Replica) abandoned(now Now, id api.NodeID) bool {
 // pollComplete reports whether a replica has recently been complete, and asks it again.
 func (r *Replica) pollComplete(now Now, id api.NodeID) bool {
 	if id == r.id {
-		return r.completeness().Complete()
+		return r.files.Completeness().Complete()
 	}
 	p := r.members.copies[id]
 	if p == nil {

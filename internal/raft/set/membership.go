@@ -75,8 +75,9 @@ func (r *Replica) membersNow() Members {
 // reconfigure takes the next step of a membership change, if this replica leads and a step is due.
 func (r *Replica) reconfigure(now Now) {
 	m := &r.members
-	if c := &r.snapshotter; r.leading && m.wanted != nil && !c.running && !c.encoding && len(without(allMembers(r.conf), allMembers(r.storage.conf))) > 0 {
-		c.request(1) // Raft accepts a snapshot only on nodes that its membership includes
+	changing := r.leading && m.wanted != nil
+	if changing && !r.files.Busy() && len(without(allMembers(r.conf), allMembers(r.storage.conf))) > 0 {
+		r.files.RequestSnapshots(1) // Raft accepts a snapshot only on nodes that its membership includes
 	}
 	if !r.leading || now.Mono-m.tried < stepInterval || r.rn.BasicStatus().LeadTransferee != raft.None {
 		return

@@ -4,6 +4,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 )
 
@@ -43,23 +44,15 @@ func (m *Message) IsBulk() bool {
 }
 
 // Space is how full a disk is.
-type Space uint8
+type Space = disk.Space
 
-// Levels of Space.
+// Levels of Space; see package disk.
 const (
-	SpaceOK      Space = iota
-	SpaceSoft          // new messages are refused
-	SpaceHard          // only what consumers need, and operations that free space, are logged
-	SpaceReserve       // only the reserve is left, so receives are refused too
+	SpaceOK      = disk.SpaceOK
+	SpaceSoft    = disk.SpaceSoft
+	SpaceHard    = disk.SpaceHard
+	SpaceReserve = disk.SpaceReserve
 )
-
-// Refusals returns a set's level as operators see it: 0, 1 if sends are refused, or 2 if receives are refused too.
-func (s Space) Refusals() int {
-	if s == SpaceReserve {
-		return 2
-	}
-	return int(min(s, SpaceSoft))
-}
 
 // Digest is the checksum of a machine's state after the entry at Index.
 type Digest struct {

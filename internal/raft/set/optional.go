@@ -3,12 +3,13 @@ package set
 import (
 	"time"
 
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/serve"
-	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
-// This file has all optional interfaces of a Machine. The driver finds them by type assertion, so a renamed method
-// would switch a rule off without an error. Each implementation must therefore assert its interfaces at compile time.
+// This file and maintain/machine.go have all optional interfaces of a Machine. They are found by type assertion,
+// so a renamed method would switch a rule off without an error. Each implementation must therefore assert its
+// interfaces at compile time.
 //
 // The controller's machine implements ClockOffsetKeeper and CostlyChangeCounter. The engine's machine implements all
 // but CostlyChangeCounter.
@@ -47,74 +48,8 @@ type MemoryUser interface {
 	SetPeerPressure(p Pressure, budget int64)
 }
 
-// BufferReporter is a Machine that keeps data in memory until the next snapshot writes it to disk.
-//
-// Without it, that memory neither starts a snapshot early nor shortens a running one (snapshotter.go).
-type BufferReporter interface {
-	// BuffersFull reports whether that data needs so much memory that a snapshot should be taken early. After a failed
-	// snapshot, the replica first applies a sixteenth of SnapshotBytes, so that it does not repeat the failure
-	// continuously.
-	BuffersFull() bool
-	// BuffersOverflow reports whether there is so much data that sends are slowed until the snapshot's job ends.
-	BuffersOverflow() bool
-}
-
-// ReleaseCounter is a Machine in which a small entry can free much disk space.
-//
-// Without it, only the entry's size counts towards the next snapshot, so a large state frees the space later
-// (snapshotter.go).
-type ReleaseCounter interface {
-	// Released counts the stored messages that the state has stopped needing. It never decreases.
-	Released() uint64
-}
-
-// CostlyChangeCounter is a Machine in which a small entry takes long to apply, so that a short log can slow down a
-// restart.
-//
-// Without it, only the entry's size counts towards the next snapshot (snapshotter.go).
-type CostlyChangeCounter interface {
-	// CostlyChanges counts such changes since the machine was created.
-	CostlyChanges() uint64
-}
-
-// References is a Machine that keeps references to messages on disk. It lets replicas repair each other's references.
-//
-// Without it, the scrubber checks no references, peers get none from this replica, and FetchRefs ends with ErrUnsure
-// (scrub.go, peer_responses.go, refs.go).
-type References interface {
-	// Runs reads at most limit runs of the positions [lo, hi). If some are unreadable, it returns the readable ones and
-	// a *msgindex.DamageError. Any goroutine may call it.
-	Runs(key msgindex.Key, lo, hi uint64, limit int) ([]msgindex.Run, error)
-	// WreckRefs returns at most about limit raw bytes of the unreadable parts of [lo, hi), as input for SalvageRefs on
-	// another replica. Any goroutine may call it.
-	WreckRefs(key msgindex.Key, lo, hi uint64, limit int) []byte
-	// VerifyRefs reads all references on disk and reports the unreadable positions. A report with lo == hi means that a
-	// file is damaged in an unused place; the next snapshot replaces that file. Any goroutine may call it.
-	VerifyRefs(throttle func(bytes int) error, report func(key msgindex.Key, lo, hi uint64)) error
-	// RepairRefs replaces the references of positions [lo, hi) with runs. The next snapshot makes the repair durable.
-	RepairRefs(key msgindex.Key, lo, hi uint64, runs []msgindex.Run)
-	// SalvageRefs reconstructs positions [lo, hi) from the runs that other replicas could read, the damaged bytes that
-	// they could not read, and the local remains. The result is used at once, and the next snapshot makes it durable. A
-	// *msgindex.DamageError describes the positions that are still missing. Any goroutine may call it.
-	SalvageRefs(key msgindex.Key, lo, hi uint64, runs []msgindex.Run, wrecks [][]byte) error
-}
-
 // Replica.read looks for serve.References. This checks that References includes its methods.
-var _ serve.References = References(nil)
-
-// Erasable is a Machine with data that must leave the disk after it was deleted.
-//
-// Without it, Config.EraseDeadline has no effect (erase.go).
-type Erasable interface {
-	// TakeDeletions describes the data that may have become unnecessary since the last call, or since the machine was
-	// created.
-	TakeDeletions() Deletions
-	// ErasureHold says why the state itself may still need deleted messages, or returns "".
-	ErasureHold() string
-	// EraseTraces erases users' data from the machine's own files, up to a log index that a snapshot includes. Any
-	// goroutine may call it.
-	EraseTraces(index uint64, throttle func(bytes int) error) error
-}
+var _ serve.References = maintain.References(nil)
 
 // RequestCounter is a Machine that counts its requests, so that the leader can adapt to the load.
 //

@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/raft/fetch"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/serve"
 	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 	"github.com/opencmq/cmq/internal/store"
@@ -30,7 +32,7 @@ func (r *Replica) answer(now Now, from api.NodeID, q *fetch.Request) {
 	switch {
 	case q.Kind == fetch.Status:
 		a.Verdict, a.Index = fetch.Found, q.Index
-		if !r.intact() || !r.completeness().Complete() {
+		if !r.intact() || !r.files.Completeness().Complete() {
 			a.SetIncomplete()
 		}
 		reply(now)
@@ -50,7 +52,7 @@ func (r *Replica) answer(now Now, from api.NodeID, q *fetch.Request) {
 var ErrNotPinned = errors.New("the leader no longer keeps the snapshot that the backup is copying")
 
 // Ask handles a request from a backup, as answer does for replicas. Only the leader answers. A Manifest request pins the snapshot
-// with its files and messages, for as long as requests keep arriving and keepsBackup allows it.
+// with its files and messages, for as long as requests keep arriving and the disk has space for it.
 func (r *Replica) Ask(now Now, requester serve.RequesterID, q *fetch.Request, done func(*fetch.Response, error)) {
 	a := r.newResponse(q)
 	reply := func(Now) { done(a, nil) }
@@ -70,7 +72,7 @@ func (r *Replica) Ask(now Now, requester serve.RequesterID, q *fetch.Request, do
 			a.Verdict, a.Index, a.Term, a.Commit = fetch.Found, r.last, r.term, r.committed()
 			done(a, err)
 		})
-	case q.Kind == fetch.Manifest && r.admitsBackup(now) && r.hasSnapshot(q.Lo):
+	case q.Kind == fetch.Manifest && r.files.AdmitsBackup(now) && r.hasSnapshot(q.Lo):
 		r.read(requester, q, a, reply)
 	case q.Kind == fetch.Manifest: // the snapshot is being taken
 		reply(now)
@@ -96,7 +98,7 @@ func (r *Replica) Ask(now Now, requester serve.RequesterID, q *fetch.Request, do
 func (r *Replica) hasSnapshot(index uint64) bool {
 	has := r.storage.snapshot.Index != 0 && r.storage.snapshot.Index >= index
 	if !has && r.rn != nil && r.applied >= index {
-		r.snapshotter.request(1)
+		r.files.RequestSnapshots(1)
 	}
 	return has
 }
@@ -106,9 +108,9 @@ func (r *Replica) read(from serve.RequesterID, q *fetch.Request, a *fetch.Respon
 	st, index, x := r.storage.store, r.storage.snapshot.Index, r.pins.Get(from, q.Index)
 	refs, _ := r.machine.(serve.References)
 	r.answering++
-	r.jobs = append(r.jobs, &Job{
-		Class: Reader, Bytes: fetch.PartBytes,
-		run: func() error {
+	r.jobs = append(r.jobs, &disk.Job{
+		Class: disk.Reader, Bytes: fetch.PartBytes,
+		Work: func() error {
 			if q.Kind == fetch.Manifest {
 				x = serve.NewPin(st, index, a)
 			} else {
@@ -116,7 +118,7 @@ func (r *Replica) read(from serve.RequesterID, q *fetch.Request, a *fetch.Respon
 			}
 			return nil
 		},
-		done: func(now Now, _ error) {
+		Done: func(now Now, _ error) {
 			r.answering--
 			if q.Kind == fetch.Manifest && x != nil {
 				x.OnFullDisk = r.disks.local != SpaceOK
@@ -131,7 +133,7 @@ func (r *Replica) read(from serve.RequesterID, q *fetch.Request, a *fetch.Respon
 	})
 }
 
-// intact reports whether the replica has its state and its log. It may still lack older messages; see completeness.go.
+// intact reports whether the replica has its state and its log. It may still lack older messages.
 func (r *Replica) intact() bool { return r.rn != nil && r.download == nil && r.failed == nil }
 
 func (r *Replica) newResponse(q *fetch.Request) *fetch.Response {
@@ -182,10 +184,11 @@ func (r *Replica) fetchUnreadable(q *fetch.Request, a *fetch.Response, done func
 	r.FetchMessages(missing, func(found []store.Message, err error) {
 		a.Messages = append(a.Messages, found...)
 		switch {
-		case errors.Is(err, ErrUnsure):
+		case errors.Is(err, maintain.ErrUnsure):
 			a.Verdict, a.Messages = fetch.Retry, nil
 			if r.storage.snapshot.Index == q.Index {
-				r.snapshotter.request(1) // if the messages were deleted meanwhile, the next backup does not need them
+				// If the messages were deleted meanwhile, the next backup does not need them.
+				r.files.RequestSnapshots(1)
 			}
 		case len(found) > 0:
 			a.Verdict = fetch.Found

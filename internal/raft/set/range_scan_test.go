@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -18,18 +19,18 @@ type weightlessLive struct{ listLive }
 func (weightlessLive) Weigh(func(lo, hi, bytes uint64)) error { return nil }
 
 func (c *testSet) snapshotOn(m *member) {
-	m.r.snapshotter.request(1)
+	m.r.files.RequestSnapshots(1)
 	c.tick(2)
 }
 
 // settle ends all compactions, and turns off the scrubbers, which would also find lost files.
 func (c *testSet) settle() {
 	for _, m := range c.members {
-		m.r.cfg.ScrubRate = -1
+		m.r.files.ScrubRate = -1
 	}
 	c.tick(1)
 	for _, m := range c.members {
-		m.r.snapshotter.request(keptSnapshots + 1)
+		m.r.files.RequestSnapshots(maintain.KeptSnapshots + 1)
 	}
 	c.elapse(time.Second)
 }
@@ -70,7 +71,7 @@ func (c *testSet) requireNoticedAndFetched(m *member) {
 	c.t.Helper()
 	require.NotZero(c.t, m.r.Status(c.clock()).Messages.Missing)
 	c.lose = nil
-	c.elapse(2 * refetchDelay)
+	c.elapse(2 * maintain.RefetchDelay)
 	require.True(c.t, m.r.Status(c.clock()).Messages.Complete())
 	c.restart(m.id) // closes the deleted files
 	c.has(m)
@@ -78,12 +79,12 @@ func (c *testSet) requireNoticedAndFetched(m *member) {
 
 func TestTrafficBesideABacklogDoesNotScanIt(t *testing.T) {
 	c, l := withManyFiles(t)
-	before, snapshot := l.r.Status(c.clock()).CheckedRefs, l.r.snapshotter.last
+	before, snapshot := l.r.Status(c.clock()).CheckedRefs, l.r.storage.snapshot.Index
 	for range 300 {
 		c.propose(l, "dead"+strings.Repeat(" ", 1000))
 	}
 	c.elapse(2 * time.Minute)
-	require.Greater(t, l.r.snapshotter.last, snapshot)
+	require.Greater(t, l.r.storage.snapshot.Index, snapshot)
 	require.Less(t, l.r.Status(c.clock()).CheckedRefs-before, uint64(10), "only the last segment of the backlog changes")
 }
 
@@ -120,19 +121,6 @@ func TestDeletedFileIsNoticedWithoutScrubbing(t *testing.T) {
 			c.snapshotOn(m)
 			c.requireNoticedAndFetched(m)
 		})
-		t.Run(suffix+" on an idle set", func(t *testing.T) {
-			c, _ := newSet(t)
-			m := c.members[2]
-			c.lose = carriesMessages
-			m.removeOldest(t, suffix)
-			require.InDelta(t, (c.now + dailyScanPause).Minutes(), m.r.completer.daily.at.Minutes(), 5)
-			m.r.completer.daily.at = c.now + time.Minute
-			m.r.files.next = c.now + time.Hour // the check of the files would be first
-			c.elapse(time.Minute - time.Second)
-			require.True(t, m.r.Status(c.clock()).Messages.Complete())
-			c.elapse(2 * time.Second)
-			c.requireNoticedAndFetched(m)
-		})
 	}
 }
 
@@ -153,7 +141,7 @@ func withUnnoticedLoss(t *testing.T) (*testSet, *member) {
 
 func TestDailyScanFindsALossThatNothingElseShows(t *testing.T) {
 	c, m := withUnnoticedLoss(t)
-	m.r.completer.daily.at = c.now
+	c.now += 24 * time.Hour
 	c.elapse(time.Second)
 	c.requireNoticedAndFetched(m)
 }
@@ -168,26 +156,18 @@ func TestFailedReadMakesTheNextSnapshotCheckItsSurroundings(t *testing.T) {
 func TestMessagesBehindDamagedReferencesAreCheckedAfterTheRepair(t *testing.T) {
 	c, m := withUnnoticedLoss(t)
 	m.m.damagedRefs = msgindex.IndexRange{Hi: m.r.applied + 1}
-	m.r.completer.reset()
+	m.r.files.LogRepaired(0) // starts a full scan
 	c.snapshotOn(m)
 	require.True(t, m.r.Status(c.clock()).Messages.Complete())
 	m.m.damagedRefs = msgindex.IndexRange{}
-	(&refsFetch{r: m.r, done: func(error) {}}).repaired()
-	require.False(t, m.r.Status(c.clock()).Messages.Complete())
+	c.refer()[1].broken = nil
+	repaired := false
+	m.r.FetchRefs(msgindex.Key{Shard: 1}, 5, 7, func(err error) {
+		require.NoError(t, err)
+		repaired = true
+		require.False(t, m.r.Status(c.clock()).Messages.Complete())
+	})
 	c.tick(2)
+	require.True(t, repaired)
 	c.requireNoticedAndFetched(m)
-}
-
-func TestDailyScanYieldsToASnapshotThatBecomesDue(t *testing.T) {
-	c, l := withManyFiles(t)
-	l.r.completer.daily.at = c.now
-	scan := l.r.Ready(c.clock()).Jobs[0]
-	l.r.snapshotter.request(1)
-	require.Empty(t, l.r.Ready(c.clock()).Jobs)
-	scan.Run()
-	l.r.Done(c.clock(), scan)
-	require.NotZero(t, l.r.completer.daily.from)
-	c.tick(4)
-	require.Zero(t, l.r.snapshotter.requested)
-	require.Greater(t, l.r.completer.daily.at, c.now+dailyScanPause-time.Second, "the scan has ended")
 }

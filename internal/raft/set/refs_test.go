@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/raft/fetch"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -63,7 +64,7 @@ func (c *testSet) refer() map[api.NodeID]*refsMachine {
 			list: m.m, runs: []msgindex.Run{{Seq: 5, N: 2}}, some: []msgindex.Run{{Seq: 4 + uint64(id), N: 1}},
 			broken: &msgindex.DamageError{File: "set/refs-0000000001.chunk"}, wreck: "wreck of " + string('0'+rune(id)),
 		}
-		m.r.machine = all[id]
+		m.setMachine(all[id])
 	}
 	return all
 }
@@ -106,13 +107,13 @@ func TestReferencesAreLostOnlyWhenAllPeersReportAbsent(t *testing.T) {
 	c := newThreeNodeSet(t)
 	l := c.elect(1)
 	all := c.refer()
-	require.ErrorIs(t, c.fetchRefs(l), ErrLost)
+	require.ErrorIs(t, c.fetchRefs(l), maintain.ErrLost)
 	all[1].broken.Whole = true
-	require.ErrorIs(t, c.fetchRefs(l), ErrLost, "the others have nothing to put back")
+	require.ErrorIs(t, c.fetchRefs(l), maintain.ErrLost, "the others have nothing to put back")
 	c.members[3].r.download = &download{Download: &repair.Download{Done: true}}
-	require.ErrorIs(t, c.fetchRefs(l), ErrUnsure, "one that is being filled may get them")
+	require.ErrorIs(t, c.fetchRefs(l), maintain.ErrUnsure, "one that is being filled may get them")
 	c.crash(3)
-	require.ErrorIs(t, c.fetchRefs(l), ErrUnsure, "one that is down may have them")
+	require.ErrorIs(t, c.fetchRefs(l), maintain.ErrUnsure, "one that is down may have them")
 	all[1].enough = true
 	require.NoError(t, c.fetchRefs(l), "what is put together is right whoever is down")
 }
@@ -140,7 +141,7 @@ func TestReferencesAreNotFetchedFromLaggingPeer(t *testing.T) {
 		}
 		return from == 1 && e.Raft != nil && e.To == 3
 	}
-	require.ErrorIs(t, c.fetchRefs(l), ErrUnsure)
+	require.ErrorIs(t, c.fetchRefs(l), maintain.ErrUnsure)
 	require.NotEmpty(t, answers)
 	require.Equal(t, []string{"wreck of 2"}, all[1].salvaged)
 	c.lose = nil
@@ -154,11 +155,11 @@ func TestReferencesAreNotFetchedFromLaggingPeer(t *testing.T) {
 func TestReferencesOfTheOnlyReplica(t *testing.T) {
 	c, m := solo(t)
 	r := c.refer()[1]
-	require.ErrorIs(t, c.fetchRefs(m), ErrLost)
+	require.ErrorIs(t, c.fetchRefs(m), maintain.ErrLost)
 	r.broken.Whole = true
-	require.ErrorIs(t, c.fetchRefs(m), ErrUnsure)
+	require.ErrorIs(t, c.fetchRefs(m), maintain.ErrUnsure)
 	require.NoError(t, vfs.WriteFile(m.fs, r.broken.File+".lost"))
-	require.ErrorIs(t, c.fetchRefs(m), ErrLost)
+	require.ErrorIs(t, c.fetchRefs(m), maintain.ErrLost)
 	r.enough = true
 	require.NoError(t, c.fetchRefs(m))
 }

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/store/segment"
@@ -37,6 +38,22 @@ type repairState struct {
 	suspended bool          // until Resume
 }
 
+// pendingRepair is a repair that waits until the damaged leader has transferred leadership.
+type pendingRepair struct {
+	since    time.Duration
+	segments []uint64
+	why      error
+}
+
+// startPendingRepair starts the pending repair once this replica no longer leads, or after transferTimeout.
+func (r *Replica) startPendingRepair(now Now) {
+	l := r.pendingRepair
+	if l == nil || (r.leader == r.id && now.Mono-l.since < transferTimeout && len(r.others()) > 0) {
+		return
+	}
+	r.enterRepair(l.why, &repair.Repair{Segments: l.segments})
+}
+
 // enterRepair takes a damaged replica out of raft and begins to repair it.
 func (r *Replica) enterRepair(why error, p *repair.Repair) {
 	if r.failed != nil || r.repair != nil {
@@ -56,7 +73,7 @@ func (r *Replica) leaveRaft(p *repair.Repair) {
 		r.stopLeading()
 	}
 	r.abandonDownload()
-	r.snapshotter.halt()
+	r.files.Halt()
 	r.rn, r.leader, r.pendingRepair = nil, 0, nil
 	r.appendQueue, r.full, r.unwritten = nil, nil, segment.HardState{}
 	r.seeding, r.campaignAt = nil, 0
@@ -88,7 +105,10 @@ func (r *Replica) repairMissingTail(leader api.NodeID, index uint64) {
 // stepRepair takes the next step of a repair, unless a step is running.
 func (r *Replica) stepRepair(now Now) {
 	p := r.repair
-	if p == nil || p.suspended || p.busy || now.Mono < p.retryAt || r.disk != nil || r.failed != nil || !r.snapshotter.halt() {
+	if p == nil || p.suspended || p.busy || now.Mono < p.retryAt || r.disk != nil || r.failed != nil {
+		return
+	}
+	if !r.files.Halt() {
 		return
 	}
 	if p.since == 0 {
@@ -104,11 +124,11 @@ func (r *Replica) stepRepair(now Now) {
 	switch {
 	case step != nil:
 		r.runStep(step, &p.busy, func(now Now, err error) {
-			if isResourceExhausted(err) {
+			if disk.IsResourceExhausted(err) {
 				p.retryAt = now.Mono + fetch.RetryDelay
 				r.log.Error("no disk space left to repair the log; retrying", "error", err)
 			}
-			r.afterJob(now, err, func(Now) {})
+			r.failIfPermanent(err)
 		})
 	case r.download != nil:
 		if r.download.Done {
@@ -166,7 +186,7 @@ func (r *Replica) installForRepair(now Now) {
 	g := &writeGroup{hard: r.storage.log().HardState(), snapshot: &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: &index, Term: &term}}}
 	g.hard.Commit = max(g.hard.Commit, index)
 	r.startInstall(now, g, func() {
-		r.snapshotter.request(2)
+		r.files.RequestSnapshots(2)
 		p.SnapshotInstalled()
 	})
 }
@@ -174,10 +194,8 @@ func (r *Replica) installForRepair(now Now) {
 // finishRepair restarts Raft on a replica that is intact again.
 func (r *Replica) finishRepair(now Now) {
 	r.log.Info("this replica is repaired and back in service", "after", now.Mono-r.repair.since)
-	r.scrub.retired = max(r.scrub.retired, r.repair.Retired)
+	r.files.LogRepaired(r.repair.Retired)
 	r.repair = nil
-	r.completer.reset() // lost entries that a snapshot covers were not fetched
-	r.snapshotter.request(1)
 	if term, err := r.storage.Term(r.storage.log().LastIndex()); err == nil {
 		r.clock.invalidate(term)
 	}

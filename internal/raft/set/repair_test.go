@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/raft/serve"
 	"github.com/opencmq/cmq/internal/store/segment"
@@ -114,7 +115,7 @@ func TestDamageAtRunTimeIsRepaired(t *testing.T) {
 			c.tick(2)
 			m := c.members[id]
 			c.corruptEntries(m, m.fs, span{lo: 32, hi: 35})
-			m.r.suspect(33)
+			m.r.files.Suspect(33)
 			c.tick(2)
 			require.Equal(t, 1, m.r.generation, "raft was stopped")
 			c.tick(100)
@@ -177,7 +178,7 @@ func TestMessagesOfLostLogAreFetchedAfterRepair(t *testing.T) {
 	c := newThreeNodeSet(t)
 	c.fillUp(c.elect(1), 20)
 	m := c.members[2]
-	m.r.snapshotter.request(keptSnapshots)
+	m.r.files.RequestSnapshots(maintain.KeptSnapshots)
 	c.tick(2)
 	c.crash(2)
 	c.removeFiles(2, ".seg")
@@ -390,15 +391,15 @@ func TestDamagedSegmentThatIsKeptForAnotherLeavesTheLogLater(t *testing.T) {
 	m := c.members[2]
 	low := m.st.Log().FirstIndex()
 	m.r.pins = serve.Pins{3: {Index: low - 1, LastUsed: c.now, Release: func() {}}}
-	m.r.cfg.ScrubPause = 24 * time.Hour // the retired segment must be remembered without another scrub
+	m.r.files.ScrubPause = 24 * time.Hour // the retired segment must be remembered without another scrub
 	c.fillUp(l, 400)
 	c.tick(250) // all files were read once
-	require.EqualValues(t, 1, m.r.scrub.stats.Passes)
+	require.EqualValues(t, 1, m.r.files.ScrubStats().Passes)
 	require.Greater(t, l.st.Log().FirstIndex(), low+10)
 	require.Equal(t, low, m.st.Log().FirstIndex())
 	c.corruptEntries(m, m.fs, span{lo: low + 1, hi: low + 11})
 	require.NotEmpty(t, m.lost())
-	m.r.suspect(low + 1)
+	m.r.files.Suspect(low + 1)
 	c.tick(100)
 	require.Equal(t, 1, m.r.generation)
 	require.Nil(t, m.r.repair)
@@ -427,7 +428,7 @@ func TestLogThatEndsBeforeItsSnapshotIsRepaired(t *testing.T) {
 			c.tick(2)
 			c.fillUp(l, 1)
 			m := c.members[2]
-			m.r.snapshotter.request(1)
+			m.r.files.RequestSnapshots(1)
 			c.work()
 			last := m.st.Log().LastIndex()
 			require.Equal(t, last, m.st.NewestIndex())

@@ -12,7 +12,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/raft/fetch"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/raft/serve"
 	"github.com/opencmq/cmq/internal/store"
@@ -54,16 +56,11 @@ type Config struct {
 	// ElectionTicks is the number of ticks without a message from the leader after which the followers campaign, one after another.
 	// 0 means 12.
 	ElectionTicks int
-	// A snapshot is taken after SnapshotBytes of applied log, or after twice the size of the newest snapshot if that is more. It is
-	// also taken after SnapshotEvery. 0 means 256 MiB and 30 s.
-	SnapshotBytes int
-	SnapshotEvery time.Duration
 	// KeepLag is how many bytes of log a follower may lag behind and still find its next entry in the leader's log; 0 means
 	// 1 GiB.
 	KeepLag int64
-	// FetchRate, MaintainRate and ScrubRate limit, in bytes per second, fetching from other replicas, file maintenance and
-	// scrubbing. 0 means 64 MiB, 64 MiB and 8 MiB. A negative ScrubRate disables scrubbing.
-	FetchRate, MaintainRate, ScrubRate int
+	// FetchRate limits fetching from other replicas, in bytes per second. 0 means 64 MiB.
+	FetchRate int
 	// ReceiveTime lets the replica wait for responses that a slow link delays. It may be nil.
 	ReceiveTime fetch.ReceiveTime
 	// SendWindow returns how many bytes the link to a node delivers in a short time; see EntryLimit. It may be nil.
@@ -71,15 +68,8 @@ type Config struct {
 	// CheckSpace returns the disk's present level and free bytes. The replica calls it off the loop as its log
 	// grows, because a fast disk can use up its reserve between two periodic checks. It may be nil.
 	CheckSpace func() (level Space, free uint64)
-	// Room returns how many bytes the disk can take until it reaches the soft threshold. The replica calls it off the
-	// loop. If it is nil, any disk above that threshold has room.
-	Room func() uint64
-	// DiskLoad is shared by the replicas on one disk. If it is nil, the replica has the disk to itself.
-	DiskLoad *DiskLoad
-	// ScrubPause is how long to wait after all files have been checked; 0 means 10 minutes.
-	ScrubPause time.Duration
-	// EraseDeadline is the longest time for which deleted data may stay in the files, if Machine is Erasable; 0 means no limit.
-	EraseDeadline time.Duration
+	// Maintenance has the settings of snapshots, scrubbing, sorting and erasure.
+	Maintenance maintain.Settings
 	// DirectWrites lets a follower bypass the page cache when it writes its log.
 	DirectWrites bool
 	// LeaderDirectWrites lets a leader do that too. Consumers that lag then read from the disk.
@@ -123,11 +113,10 @@ type Replica struct {
 	unwritten    segment.HardState // differs from hard only in the commit index; written with the next group
 	confIndex    uint64            // index of the latest applied membership change; see startAppend
 	full         *writeGroup       // a group that did not fit on the disk; retried by Tick
-	disk         *Job              // the append or install in progress; there is at most one
+	disk         *disk.Job         // the append or install in progress; there is at most one
 	diskSince    time.Duration
 	stalled      time.Duration // duration of that job when a stall was last reported
 	reads        readQueue
-	snapshotter  snapshotter
 	seeding      seedingPeers
 	catchUp      catchUp
 	recency      recency
@@ -144,9 +133,7 @@ type Replica struct {
 
 	fetcher       *fetch.Fetcher
 	answering     int           // responses being read from disk
-	storeJobs     int           // jobs that store fetched messages
 	pins          serve.Pins    // snapshots that peers or backups are downloading
-	backupPause   backupPause   // after a full disk has released the pin of a backup
 	download      *download     // the snapshot that this replica is downloading
 	noSpaceAt     time.Duration // when the latest download ran out of space
 	noSpaceUntil  time.Duration // end of the backoff after that; 0 if there is space
@@ -154,28 +141,22 @@ type Replica struct {
 	repair        *repairState  // Invariant: if repair is not nil, rn is nil.
 	pendingRepair *pendingRepair
 	generation    int // incremented whenever rn is discarded
-	scrub         scrubber
-	files         fileChecker
-	completer     completer
-	maxMissing    int // the constant of that name, except in tests
-	eraser        eraser
-	sorter        sorter
+	files         *maintain.Maintainer
 	digests       digests
 	disks         disks
 	members       membership
 	stopping      stopping
 	planned       plannedTransfer
-	pause         func(time.Duration) error // sleep function for background jobs; nil disables throttling
 
 	envelopes []Envelope
-	jobs      []*Job
+	jobs      []*disk.Job
 	failed    error
 }
 
 // Output is what Ready returns.
 type Output struct {
 	Envelopes []Envelope
-	Jobs      []*Job
+	Jobs      []*disk.Job
 	// Wake is the time by Now.Mono at which Ready should be called though nothing arrived; 0 for never.
 	Wake time.Duration
 	// Failed is set when the replica must stop: its disk failed or its data is damaged.
@@ -184,6 +165,8 @@ type Output struct {
 
 // Status is the published state of a replica.
 type Status struct {
+	maintain.Needs // of the files
+
 	Set              api.SetID
 	Leader           api.NodeID // 0: not known
 	Leading          bool       // this replica leads and serves
@@ -191,19 +174,15 @@ type Status struct {
 	Committed        uint64
 	Applied          uint64
 	First, Last      uint64
-	Time             int64 // cluster time, 0 unknown
-	Fetching         bool  // a snapshot is being downloaded
-	Repairing        bool  // lost data is being restored; the replica neither votes nor acknowledges
-	Outside          bool  // the replica has the set's state but is not a member
-	CaughtUp         bool  // since it joined Raft, the replica has once had all committed entries
-	Lagging          bool  // a follower that has not caught up, or has fallen seconds behind the leader
-	Messages         Completeness
+	Time             int64  // cluster time, 0 unknown
+	Fetching         bool   // a snapshot is being downloaded
+	Repairing        bool   // lost data is being restored; the replica neither votes nor acknowledges
+	Outside          bool   // the replica has the set's state but is not a member
+	CaughtUp         bool   // since it joined Raft, the replica has once had all committed entries
+	Lagging          bool   // a follower that has not caught up, or has fallen seconds behind the leader
 	CheckedRefs      uint64 // references that the checks for missing messages have visited since startup
 	Space            Space  // of a majority of the set, as far as this replica knows
-	BackupHoldsSpace bool   // the local disk is full, and a backup keeps the deleted data on it
-	Scrub            ScrubStats
-	Erasure          Overdue
-	Sort             SortStats
+	Scrub            maintain.ScrubStats
 	WrongStates      uint64 // how often the state has differed from the majority's since startup
 	SnapshotIndex    uint64
 	UnappliedEntries uint64
@@ -230,17 +209,18 @@ func NewReplica(cfg Config) (*Replica, error) {
 	cfg = withDefaults(cfg)
 	r := &Replica{
 		set: cfg.Set, id: cfg.Node, cfg: cfg, log: cfg.Logger.With("set", cfg.Set), storage: st, machine: cfg.Machine,
-		fetcher: fetch.New(cfg.FetchRate, cfg.Incarnation, cfg.ReceiveTime), eraser: newEraser(&cfg),
-		maxMissing: maxMissing,
+		fetcher: fetch.New(cfg.FetchRate, cfg.Incarnation, cfg.ReceiveTime),
 	}
+	r.files = maintain.New(maintain.Config{
+		Settings: cfg.Maintenance, Set: cfg.Set, Store: cfg.Store, Machine: cfg.Machine, Logger: r.log,
+		Fetcher: r.fetcher, Pins: &r.pins, Loop: maintenanceLoop{r},
+	})
 	if !lost {
 		r.conf, r.applied, r.appTerm = st.conf, snapshot.Index, snapshot.Term
 		if err := cfg.Machine.Restore(snapshot.Index, snapshot.Data(), snapshot.Refs); err != nil {
 			return nil, fmt.Errorf("set %d: snapshot at index %d: %w", cfg.Set, snapshot.Index, err)
 		}
 	}
-	r.snapshotter.last, r.snapshotter.size = snapshot.Index, len(snapshot.Data())
-	r.sorter.refresh(r, Now{})
 	r.last = max(st.log().LastIndex(), r.applied)
 	r.hard = st.log().HardState()
 	if p := repair.Diagnose(st.log(), !lost); p != nil {
@@ -248,11 +228,7 @@ func NewReplica(cfg Config) (*Replica, error) {
 	} else if err := r.startRaft(); err != nil {
 		return nil, err
 	}
-	r.scrub.handleDamage(r, Now{}, cfg.Store.Damage()) // a new snapshot replaces the damaged file, after the repair if there is one
-	r.scrub.marked = cfg.Store.MarkedDamaged()
-	if r.scrub.marked {
-		r.scrub.distrust(r)
-	}
+	r.files.Start(snapshot.Index, len(snapshot.Data()))
 	if r.repair != nil {
 		return r, r.checkRepairable()
 	}
@@ -297,14 +273,8 @@ func (r *Replica) startRaft() (err error) {
 
 func withDefaults(cfg Config) Config {
 	cfg.ElectionTicks = cmp.Or(cfg.ElectionTicks, 12)
-	cfg.SnapshotBytes = cmp.Or(cfg.SnapshotBytes, 256<<20)
-	cfg.SnapshotEvery = cmp.Or(cfg.SnapshotEvery, 30*time.Second)
 	cfg.KeepLag = cmp.Or(cfg.KeepLag, 1<<30)
 	cfg.FetchRate = cmp.Or(cfg.FetchRate, 64<<20)
-	cfg.MaintainRate = cmp.Or(cfg.MaintainRate, 64<<20)
-	cfg.ScrubRate = cmp.Or(cfg.ScrubRate, 8<<20)
-	cfg.ScrubPause = cmp.Or(cfg.ScrubPause, 10*time.Minute)
-	cfg.DiskLoad = cmp.Or(cfg.DiskLoad, new(DiskLoad))
 	cfg.DiskStall = cmp.Or(cfg.DiskStall, time.Second)
 	return cfg
 }
@@ -326,14 +296,15 @@ func (r *Replica) raftConfig(applied uint64) *raft.Config {
 func (r *Replica) Status(now Now) Status {
 	commit := r.committed()
 	return Status{
+		Needs: r.files.Needs(), Scrub: r.files.ScrubStats(),
 		Set: r.set, Leader: r.leader, Leading: r.leading, Term: r.term,
 		Committed: commit, Applied: r.applied,
 		First: r.storage.log().FirstIndex(), Last: r.lastIndex(), Time: r.clock.at(now),
-		Fetching: r.download != nil, Repairing: r.repair != nil, Outside: r.outside(), CaughtUp: r.catchUp.done, Space: r.disks.known(r), Scrub: r.scrub.stats, WrongStates: r.digests.fenced,
+		Fetching: r.download != nil, Repairing: r.repair != nil, Outside: r.outside(), CaughtUp: r.catchUp.done,
+		Space: r.disks.known(r), WrongStates: r.digests.fenced,
 		SnapshotIndex: r.storage.snapshot.Index, UnappliedEntries: commit - r.applied, Members: r.membersNow(),
-		CurrentAt: r.currentAt(now), Erasure: r.eraser.overdue, Lagging: r.lagging(now), Messages: r.completeness(),
-		Hung: r.hungVoters(now), CheckedRefs: r.storage.store.CheckedRefs(), Sort: r.sorter.stats,
-		BackupHoldsSpace: r.disks.local != SpaceOK && r.backupStopsCompaction(),
+		CurrentAt: r.currentAt(now), Lagging: r.lagging(now),
+		Hung: r.hungVoters(now), CheckedRefs: r.storage.store.CheckedRefs(),
 	}
 }
 
@@ -380,9 +351,7 @@ func (r *Replica) Tick(now Now) {
 	r.inactiveTicks++
 	r.pins.Expire(now)
 	r.digests.tick(r, now)
-	r.scrub.tick(r, now)
-	r.eraser.tick(r, now)
-	r.sorter.tick(r, now)
+	r.files.Tick(now)
 	r.startPendingRepair(now)
 	if r.rn == nil {
 		return
@@ -446,12 +415,10 @@ func (r *Replica) turn(now Now) {
 			break
 		}
 	}
-	r.scrub.check(r, now)
-	r.files.step(r, now)
-	r.snapshotter.step(r, now)
+	r.files.Step(now)
 	r.stepRepair(now)
 	r.catchUp.step(r)
-	r.completer.step(r, now)
+	r.files.StepFetches(now)
 	r.fetcher.Run(now, r.others, func(to api.NodeID, q fetch.Request) {
 		r.envelopes = append(r.envelopes, r.envelope(now, to, Message{Request: &q}))
 	})
@@ -584,7 +551,8 @@ func (r *Replica) machineWake(now Now) time.Duration {
 
 func (r *Replica) wake(now Now) time.Duration {
 	wake := r.machineWake(now)
-	for _, at := range []time.Duration{r.campaignAt, r.fetcher.Wake(), r.snapshotter.wake(now), r.linger.wake(), r.thrifty.wake(now)} {
+	times := [...]time.Duration{r.campaignAt, r.fetcher.Wake(), r.files.Wake(now), r.linger.wake(), r.thrifty.wake(now)}
+	for _, at := range times {
 		if at != 0 && (wake == 0 || at < wake) {
 			wake = at
 		}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/cryptotest"
 	"time"
@@ -21,10 +22,22 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
+	"github.com/opencmq/cmq/internal/raft/disk"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
 	_ "github.com/opencmq/cmq/test/support/ballast"
+)
+
+// The timing and limits of package maintain, on which the tests depend.
+const (
+	scrubFirst               = 10 * time.Second
+	fileCheckPause           = time.Minute
+	lowSpaceSnapshotInterval = 2 * time.Second
+	calmFor                  = 10 * time.Second
+	sortRetry                = 10 * time.Second
+	failedSortRetry          = 5 * time.Minute
 )
 
 // list is a state machine whose state is the list of all entries. Each entry is also a message, which is live unless its text begins
@@ -52,7 +65,10 @@ type list struct {
 	pressure, peerPressure Pressure
 	budget, peerBudget     int64
 	takenAt                uint64 // index at the last TakeDeletions
+	seeded                 bool   // the deletions come from a seed of the other site
 
+	snapshots   int   // that have been started
+	snapshotErr error // fails the snapshots
 }
 
 func (l *list) BuffersFull() bool     { return l.buffersFull }
@@ -118,16 +134,20 @@ func (l *list) encode() []byte {
 	return b
 }
 
-func (l *list) StartSnapshot()        { l.coding, l.slices = l.encode(), 0 }
+func (l *list) StartSnapshot() {
+	l.coding, l.slices = l.encode(), 0
+	l.snapshots++
+}
+
 func (l *list) StepSnapshot(int) bool { l.slices++; return l.slices == 3 }
-func (l *list) TakeSnapshot() SnapshotJob {
+func (l *list) TakeSnapshot() maintain.SnapshotJob {
 	if l.damagedRefs != (msgindex.IndexRange{}) {
 		return &listSnapshot{data: l.coding, live: partialLive{l.living(), l.damagedRefs}}
 	}
 	if l.weightless {
 		return &listSnapshot{data: l.coding, live: weightlessLive{l.living()}}
 	}
-	return &listSnapshot{data: l.coding, live: l.living()}
+	return &listSnapshot{data: l.coding, live: l.living(), err: l.snapshotErr}
 }
 
 func (l *list) Restore(index uint64, snapshot []byte, _ []msgindex.File) error {
@@ -170,11 +190,12 @@ func (l *list) living() listLive {
 type listSnapshot struct {
 	data []byte
 	live store.Live
+	err  error
 }
 
 func (j *listSnapshot) Run(throttle func(int) error) ([][]byte, []msgindex.File, store.Live, error) {
 	half := len(j.data) / 2
-	return [][]byte{j.data[:half], j.data[half:]}, nil, j.live, throttle(len(j.data))
+	return [][]byte{j.data[:half], j.data[half:]}, nil, j.live, cmp.Or(j.err, throttle(len(j.data)))
 }
 func (j *listSnapshot) Done(error) {}
 
@@ -240,13 +261,22 @@ type member struct {
 	st   *store.Store
 	m    *list
 	r    *Replica
-	jobs []*Job
+	jobs []*disk.Job
 	life uint32
 	up   bool
 	err  error
 
 	written time.Duration // when the write in progress ends; 0 if not known yet
 }
+
+// setMachine replaces the machine of a running replica.
+func (m *member) setMachine(machine Machine) {
+	m.r.machine = machine
+	m.r.files.Machine = machine
+}
+
+// scrubSoon starts a scrub, as a failed read from the archive does.
+func (m *member) scrubSoon() { m.r.files.Suspect(0) }
 
 // testSet is a replica set that the test drives directly. Time passes in ticks, and messages arrive at once.
 type testSet struct {
@@ -311,8 +341,13 @@ func (c *testSet) boot(id api.NodeID) {
 	require.NoError(c.t, err)
 	m.st, m.m, m.jobs, m.up = st, &list{}, nil, true
 	m.life++
-	m.r, err = NewReplica(Config{Set: 4, Node: id, Incarnation: m.life, Machine: m.m, Store: st, Logger: c.logger(), SnapshotBytes: c.snapshots, ScrubPause: 30 * time.Second, KeepLag: 1, Replicas: c.voters,
-		EraseDeadline: c.eraseDeadline})
+	m.r, err = NewReplica(Config{
+		Set: 4, Node: id, Incarnation: m.life, Machine: m.m, Store: st, Logger: c.logger(),
+		KeepLag: 1, Replicas: c.voters,
+		Maintenance: maintain.Settings{
+			SnapshotBytes: c.snapshots, ScrubPause: 30 * time.Second, EraseDeadline: c.eraseDeadline,
+		},
+	})
 	require.NoError(c.t, err)
 }
 
@@ -380,7 +415,7 @@ func (c *testSet) turn(m *member) bool {
 }
 
 // writing reports whether the job is a log write that the simulated disk has not finished.
-func (c *testSet) writing(m *member, j *Job) bool {
+func (c *testSet) writing(m *member, j *disk.Job) bool {
 	if c.disks[m.id] == nil || j != m.r.disk {
 		return false
 	}
@@ -671,28 +706,18 @@ func TestStallingDiskHandsOver(t *testing.T) {
 func TestFullBuffersCauseAnEarlySnapshot(t *testing.T) {
 	c := smallSnapshots(t)
 	l, other := c.elect(1), c.members[2]
-	l.m.buffersFull, l.r.snapshotter.unsaved = true, true
+	l.m.snapshotErr = syscall.EMFILE
+	c.snapshotOn(l)
+	l.m.snapshotErr = nil
+	l.m.buffersFull = true
 	c.fillUp(l, 1)
-	require.EqualValues(t, 1, l.r.snapshotter.last, "the replica has applied too little since a failure")
+	require.EqualValues(t, 1, l.r.storage.snapshot.Index, "the replica has applied too little since a failure")
 	c.fillUp(l, 3)
 	c.tick(2)
-	require.Greater(t, l.r.snapshotter.last, other.r.snapshotter.last)
+	require.Greater(t, l.r.storage.snapshot.Index, other.r.storage.snapshot.Index)
 	c.propose(l, "one small entry for many subscriptions")
 	c.tick(2)
-	require.Equal(t, l.r.applied, l.r.snapshotter.last)
-}
-
-func TestThrottleCombinesShortPauses(t *testing.T) {
-	pauses := map[time.Duration]int{}
-	r := &Replica{pause: func(d time.Duration) error {
-		pauses[d]++
-		return nil
-	}}
-	throttle := r.throttle(1_000_000, nil)
-	for range 100 {
-		require.NoError(t, throttle(120))
-	}
-	require.Equal(t, map[time.Duration]int{0: 97, minPause: 3}, pauses)
+	require.Equal(t, l.r.applied, l.r.storage.snapshot.Index)
 }
 
 func TestLongAbsentReplicaGetsASnapshot(t *testing.T) {

@@ -132,7 +132,7 @@ func TestReplicaContinuesAfterLosingWholeLog(t *testing.T) {
 	c.fillUp(l, 200)
 	c.tick(2)
 	m := c.members[2]
-	m.r.snapshotter.request(1)
+	m.r.files.RequestSnapshots(1)
 	c.tick(5)
 	require.Equal(t, m.m.index, m.r.storage.snapshot.Index)
 	// The leader knows that node 2 has the snapshot's entry, and no later one.

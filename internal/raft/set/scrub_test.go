@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/fetch"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/raft/serve/copylist"
 	"github.com/opencmq/cmq/internal/store"
@@ -69,8 +70,8 @@ func TestScrubberRepairsTheArchive(t *testing.T) {
 	require.NotEmpty(t, m.lost())
 	c.tick(400)
 	require.Empty(t, m.lost())
-	require.NotZero(t, m.r.scrub.stats.Damaged)
-	require.Empty(t, m.r.scrub.damaged)
+	require.NotZero(t, m.r.files.ScrubStats().Damaged)
+	require.True(t, m.r.files.Completeness().Complete())
 	require.Zero(t, m.r.generation, "the log is whole: it goes on voting")
 	c.requireIntact()
 }
@@ -117,7 +118,7 @@ func TestMessageIsFetchedFromAnyPeer(t *testing.T) {
 	lost := l.lost()
 	require.NotEmpty(t, lost)
 	var got []store.Message
-	var err error = ErrUnsure
+	var err error = maintain.ErrUnsure
 	l.r.FetchMessages(lost, func(found []store.Message, e error) { got, err = found, e })
 	c.work()
 	require.NoError(t, err)
@@ -138,14 +139,14 @@ func TestMessageOnNoReplicaIsLost(t *testing.T) {
 		return got, err
 	}
 	_, err := asked()
-	require.ErrorIs(t, err, ErrLost)
+	require.ErrorIs(t, err, maintain.ErrLost)
 	c.crash(3)
 	_, err = asked()
-	require.ErrorIs(t, err, ErrUnsure, "the one that is down may have them")
+	require.ErrorIs(t, err, maintain.ErrUnsure, "the one that is down may have them")
 	c.boot(3)
 	c.members[3].r.download = &download{Download: &repair.Download{Done: true}}
 	_, err = asked()
-	require.ErrorIs(t, err, ErrUnsure, "the one that is being filled may get them")
+	require.ErrorIs(t, err, maintain.ErrUnsure, "the one that is being filled may get them")
 }
 
 func TestBackupMustAskAgainWhileAReplicaWithTheMessageIsDown(t *testing.T) {

@@ -250,10 +250,10 @@ func TestIdleSetTakesPeriodicSnapshots(t *testing.T) {
 	c.tick(650)
 	require.Greater(t, l.r.storage.snapshot.Index, uint64(2))
 	first := l.r.storage.snapshot.Index
-	require.False(t, l.r.snapshotter.sameIndex)
+	require.Equal(t, 1, l.m.snapshots)
 	c.tick(650)
 	require.Equal(t, first, l.r.storage.snapshot.Index)
-	require.True(t, l.r.snapshotter.sameIndex, "both snapshots have the newest state")
+	require.Equal(t, 2, l.m.snapshots, "both snapshots have the newest state")
 	c.tick(1300)
 	c.propose(c.leader(), "b")
 	c.tick(2)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/archive"
 	"github.com/opencmq/cmq/internal/store/msgindex"
@@ -59,7 +60,7 @@ func TestOnlyReplicaLosesExactlyWhatIsDamaged(t *testing.T) {
 			c.fillUp(m, 20) // pushes it out of memory
 			require.True(t, c.flip(m, m.fs, []byte(text)) || c.flipIn(m, archive.Suffix, []byte(text)))
 			require.Equal(t, []store.Ref{ref}, m.lost())
-			require.ErrorIs(t, c.fetched(m, ref), ErrLost)
+			require.ErrorIs(t, c.fetched(m, ref), maintain.ErrLost)
 			c.tick(1300)
 			require.NoError(t, m.err)
 			require.True(t, m.m.leading)
@@ -86,10 +87,10 @@ func TestOnlyReplicaWaitsForAFileThatMayComeBack(t *testing.T) {
 	c.tick(100)
 	lost := m.lost()
 	require.NotEmpty(t, lost)
-	require.ErrorIs(t, c.fetched(m, lost...), ErrUnsure)
+	require.ErrorIs(t, c.fetched(m, lost...), maintain.ErrUnsure)
 	c.tick(1300)
 	require.NoError(t, m.r.failed)
-	require.ErrorIs(t, c.fetched(m, lost...), ErrUnsure)
+	require.ErrorIs(t, c.fetched(m, lost...), maintain.ErrUnsure)
 	require.NoError(t, m.disk.Restore(kept, name))
 	require.Empty(t, m.lost())
 }
@@ -120,7 +121,7 @@ func TestOnlyReplicaFreesDiskBesideDamagedReferences(t *testing.T) {
 	ref := store.Ref{Index: dark}
 	require.False(t, m.unreadable(ref))
 	require.True(t, c.flipIn(m, kept, []byte("live 0 ")) || c.flipIn(m, kept, []byte("dead ")))
-	before, files := m.r.scrub.stats.Passes, len(m.archived())
+	before, files := m.r.files.ScrubStats().Passes, len(m.archived())
 	for range 5 {
 		c.fillUp(m, 200)
 		c.tick(1300)
@@ -135,7 +136,7 @@ func TestOnlyReplicaFreesDiskBesideDamagedReferences(t *testing.T) {
 	var left []string
 	require.NoError(t, m.st.Scrub(func(int) error { return nil }, func(d store.Damage) { left = append(left, filepath.Base(d.File)) }))
 	require.Equal(t, []string{kept}, slices.Compact(left))
-	require.Less(t, m.r.scrub.stats.Passes-before, uint64(20))
+	require.Less(t, m.r.files.ScrubStats().Passes-before, uint64(20))
 }
 
 // flipIn flips a bit of a text in the files with this suffix.

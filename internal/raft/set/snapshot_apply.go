@@ -3,6 +3,7 @@ package set
 import (
 	"google.golang.org/protobuf/proto"
 
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/store"
 )
@@ -17,9 +18,9 @@ func (r *Replica) startInstall(now Now, g *writeGroup, then func()) {
 	snapshot := store.Snapshot{Index: p.Index, Term: p.Term, ConfState: mustMarshal(p.Conf), Refs: p.Files}
 	st, generation := r.storage.store, r.generation
 	p.installing = true
-	r.startDisk(now, &Job{
-		Class: Disk, Bytes: int(p.Size),
-		run: func() error {
+	r.startDisk(now, &disk.Job{
+		Class: disk.Write, Bytes: int(p.Size),
+		Work: func() error {
 			if err := st.ReserveState(p.Size); err != nil {
 				return err
 			}
@@ -27,11 +28,11 @@ func (r *Replica) startInstall(now Now, g *writeGroup, then func()) {
 			whole.Parts = [][]byte{p.Snapshot}
 			return st.InstallWithBallast(p.Staging, whole, g.hard, p.Committed)
 		},
-		done: func(now Now, err error) {
+		Done: func(now Now, err error) {
 			if generation != r.generation {
 				g.responses = nil
 			}
-			if isResourceExhausted(err) {
+			if disk.IsResourceExhausted(err) {
 				r.notInstalled(now, err)
 				return
 			}
@@ -72,8 +73,7 @@ func (r *Replica) installed(now Now, g *writeGroup, snapshot store.Snapshot, err
 	r.storage.snapshot, r.storage.conf, r.conf = snapshot, p.Conf, p.Conf
 	r.applied, r.appTerm = snapshot.Index, snapshot.Term
 	r.digests.resetLocal(r.id)
-	r.snapshotter.replaced(now, snapshot.Index, len(p.Snapshot))
-	r.completer.reset()
+	r.files.StateReplaced(now, snapshot.Index, len(p.Snapshot))
 	r.noSpaceUntil = 0
 	r.log.Info("snapshot installed", "index", snapshot.Index, "messages_omitted", p.Omitted)
 	r.respond(now, g.responses)

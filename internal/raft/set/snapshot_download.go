@@ -9,7 +9,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/raft/fetch"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/store"
 )
@@ -32,7 +34,7 @@ const (
 	// seedingTimeout is how long the leader waits for download requests from a follower before it reports the snapshot to Raft as
 	// failed. The MsgSnap may have been lost, or the follower may have restarted. The timeout is longer than the usual time between
 	// two requests. A follower with a slower disk keeps its downloaded data when Raft sends another MsgSnap.
-	seedingTimeout = 5 * time.Second
+	seedingTimeout = maintain.RefetchDelay / 2
 )
 
 // download is the driver's state for a snapshot download.
@@ -151,17 +153,18 @@ func (r *Replica) stepDownload(now Now) {
 // runStep queues a step of a download or a repair as a job.
 func (r *Replica) runStep(s *repair.Step, busy *bool, done func(now Now, err error)) {
 	*busy = true
-	class := Disk
+	class := disk.Write
 	if s.ReadOnly {
-		class = Reader
+		class = disk.Reader
 	}
-	r.jobs = append(r.jobs, &Job{Class: class, Bytes: fetch.PartBytes, run: s.Run, done: func(now Now, err error) {
+	finish := func(now Now, err error) {
 		*busy = false
 		if err == nil {
 			s.Then()
 		}
 		done(now, err)
-	}})
+	}
+	r.jobs = append(r.jobs, &disk.Job{Class: class, Bytes: fetch.PartBytes, Work: s.Run, Done: finish})
 }
 
 // downloadStepDone handles the result of a download's disk step.
@@ -175,7 +178,7 @@ func (r *Replica) downloadStepDone(now Now, p *download, err error) {
 	}
 	switch {
 	case err == nil:
-	case isResourceExhausted(err):
+	case disk.IsResourceExhausted(err):
 		r.abandonForSpace(now, err)
 	case store.IsDamage(err):
 		r.log.Error("the fetched snapshot data is damaged; fetching it again", "error", err)
@@ -210,7 +213,7 @@ func (r *Replica) abandonForSpace(now Now, err error) {
 	if r.noSpaceUntil == 0 {
 		r.log.Error("no disk space left to copy the data from another replica; retrying periodically", "error", err)
 	}
-	p.Discard = diskFull(err)
+	p.Discard = disk.IsFull(err)
 	if p.Discard {
 		backoff = max(noSpaceBackoff, noSpaceBackoffFactor*(now.Mono-p.began))
 	}
@@ -251,8 +254,9 @@ func (r *Replica) abandonDownload() {
 }
 
 func (r *Replica) closeDownload(p *download) {
-	r.eraser.noteDeletion() // its files stay for the next download, which may never come
+	r.files.NoteDeletion() // its files stay for the next download, which may never come
 	if s := p.Close(); s != nil {
-		r.onDisk(s.Run, func(Now) {})
+		done := func(_ Now, err error) { r.failIfPermanent(err) }
+		r.jobs = append(r.jobs, &disk.Job{Class: disk.Write, Bytes: fetch.PartBytes, Work: s.Run, Done: done})
 	}
 }

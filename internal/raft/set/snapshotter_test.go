@@ -13,43 +13,6 @@ import (
 	"github.com/opencmq/cmq/internal/raft/serve"
 )
 
-type releasingMachine struct {
-	Machine
-	released, costly uint64
-}
-
-func (m releasingMachine) CostlyChanges() uint64 { return m.costly }
-
-func (m releasingMachine) Released() uint64 { return m.released }
-
-func TestTimedSnapshotOfALargeStateWaitsForEnoughChange(t *testing.T) {
-	const every = 30 * time.Second
-	for name, c := range map[string]struct {
-		size, logged int
-		released     uint64
-		costly       uint64
-		space        Space
-		uncounted    bool
-		want         time.Duration
-	}{
-		"small state":            {size: 100 << 10, logged: 30, want: every},
-		"only keepalive entries": {size: 1 << 20, logged: 30, want: 8 * every},
-		"huge state":             {size: 1 << 30, logged: 30, want: maxStretch * every},
-		"sorting waits for it":   {size: 1 << 30, logged: 30, uncounted: true, want: every},
-		"half has changed":       {size: 4 << 20, logged: 2 << 20, want: 2 * every},
-		"a purge":                {size: 4 << 20, logged: 30, released: 5000, want: every},
-		"many created queues":    {size: 4 << 20, logged: 200 << 10, costly: 2000, want: every},
-		"little disk space":      {size: 1 << 30, logged: 30, space: SpaceSoft, want: lowSpaceSnapshotInterval},
-	} {
-		r := &Replica{machine: releasingMachine{released: c.released, costly: c.costly}, applied: 2}
-		r.cfg.SnapshotEvery, r.cfg.SnapshotBytes, r.disks.local = every, 64<<20, c.space
-		r.sorter.stats.Counted = !c.uncounted
-		s := snapshotter{size: c.size, bytes: c.logged, last: 1}
-		require.False(t, s.due(r, Now{Mono: c.want - time.Second}), name)
-		require.True(t, s.due(r, Now{Mono: c.want}), name)
-	}
-}
-
 // A full set accepts no sends, so after a purge there may be no further entry that causes a snapshot.
 func TestIdleReplicaFreesWhatItHadToKeep(t *testing.T) {
 	const interval = int(30 * time.Second / TickInterval)
@@ -82,9 +45,9 @@ func TestIdleReplicaFreesWhatItHadToKeep(t *testing.T) {
 			l.r.cfg.KeepLag = 1 << 30
 			settledSize := func() int64 {
 				c.tick(3 * interval)
-				latest := l.r.snapshotter.since
+				latest := l.m.snapshots
 				c.tick(2 * interval)
-				require.Equal(t, latest, l.r.snapshotter.since, "an idle replica stops taking snapshots")
+				require.Equal(t, latest, l.m.snapshots, "an idle replica stops taking snapshots")
 				log, archive := l.st.Size()
 				return log + archive
 			}
@@ -141,9 +104,9 @@ func TestIdleReplicaRepeatsACompactionThatLackedSpace(t *testing.T) {
 	l.r.SetSpace(SpaceHard)
 	c.tick(int(10 * time.Second / TickInterval))
 	require.Greater(t, size(), full/2, "the compaction has failed")
-	failedAt := l.r.snapshotter.since
+	attempts := l.m.snapshots
 	c.tick(int(10 * time.Second / TickInterval))
-	require.Equal(t, failedAt, l.r.snapshotter.since, "the replica waits, because each attempt restarts a backup")
+	require.Equal(t, attempts, l.m.snapshots, "the replica waits, because each attempt restarts a backup")
 
 	l.disk.OnOp(func(vfs.Op) error { return nil })
 	c.tick(int(time.Minute / TickInterval))

@@ -2,13 +2,14 @@ package set
 
 import (
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/disk"
+	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/serve"
 	"github.com/opencmq/cmq/internal/store"
 )
@@ -28,7 +29,7 @@ func newSortScene(t *testing.T, c *testSet) *sortScene {
 	for id, m := range c.members {
 		c.restart(id)
 		m.m.mixed = true
-		m.r.cfg.DiskLoad.busyUntil = time.Hour
+		m.r.files.DiskLoad.Record(time.Hour, 0, true)
 	}
 	s.l = c.leader()
 	for i := range 200 {
@@ -40,11 +41,11 @@ func newSortScene(t *testing.T, c *testSet) *sortScene {
 	return s
 }
 
-func (s *sortScene) stats(m *member) SortStats { return m.r.Status(s.clock()).Sort }
+func (s *sortScene) stats(m *member) maintain.SortStats { return m.r.Status(s.clock()).Sort }
 
 func (s *sortScene) freeDisks() {
 	for _, m := range s.members {
-		m.r.cfg.DiskLoad.busyUntil = 0
+		m.r.files.DiskLoad = new(disk.Load)
 	}
 }
 
@@ -79,11 +80,11 @@ func TestRestartedReplicaCountsItsArchiveAndResumesSorting(t *testing.T) {
 	s := newSortScene(t, newSet(t, 1))
 	s.restartMixed(0)
 	s.freeDisks()
-	s.l.r.snapshotter.size = 1 << 30 // the timed snapshots of such a state are far apart
-	s.l.r.snapshotter.since = s.now
+	// The timed snapshots of such a large state are far apart.
+	s.l.r.files.StateReplaced(s.clock(), s.l.r.storage.snapshot.Index, 1<<30)
 	s.elapse(2 * time.Second)
 	require.False(t, s.stats(s.l).Counted)
-	s.elapse(s.l.r.cfg.SnapshotEvery)
+	s.elapse(s.l.r.files.SnapshotEvery)
 	require.True(t, s.stats(s.l).Counted)
 	require.Positive(t, s.stats(s.l).Sorted)
 }
@@ -94,7 +95,7 @@ func TestIdleSetSortsDelayedMessagesWhenTheyAreDue(t *testing.T) {
 	s.restartMixed(s.clock().Wall + delay.Milliseconds())
 	s.freeDisks()
 	s.elapse(delay - 5*time.Second)
-	require.Equal(t, SortStats{Counted: true}, s.stats(s.l))
+	require.Equal(t, maintain.SortStats{Counted: true}, s.stats(s.l))
 	s.elapse(10 * time.Second)
 	require.Positive(t, s.stats(s.l).Sorted)
 	s.has(s.l)
@@ -107,27 +108,28 @@ func TestSortingWaits(t *testing.T) {
 			return func() { s.l.r.SetSpace(SpaceOK) }
 		},
 		"on a nearly full disk": func(s *sortScene) func() {
-			s.l.r.cfg.Room = func() uint64 { return 100 << 10 }
-			return func() { s.l.r.cfg.Room = func() uint64 { return 1 << 20 } }
+			s.l.r.files.Room = func() uint64 { return 100 << 10 }
+			return func() { s.l.r.files.Room = func() uint64 { return 1 << 20 } }
 		},
 		"without memory": func(s *sortScene) func() {
 			s.l.m.pressure = MemoryFull
 			return func() { s.l.m.pressure = MemoryOK }
 		},
 		"for a backup": func(s *sortScene) func() {
+			s.l.r.files.DiskLoad.Record(s.now, 0, true) // until the pin exists
 			(&backupScene{testSet: s.testSet, l: s.l}).pin()
 			return func() { s.elapse(serve.PinExpiry) }
 		},
 		"for another set": func(s *sortScene) func() {
-			require.True(s.t, s.l.r.cfg.DiskLoad.takeTurn(s.now, 99))
+			require.True(s.t, s.l.r.files.DiskLoad.TakeTurn(s.now, 99))
 			return func() {} // that set has stopped without ending its turn
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSortScene(t, newSet(t, 1))
-			end := hinder(s)
 			s.freeDisks()
-			s.elapse(turnLease - time.Second)
+			end := hinder(s)
+			s.elapse(disk.TurnLease - time.Second)
 			require.Zero(t, s.stats(s.l).Sorted)
 			end()
 			s.elapse(sortRetry)
@@ -159,14 +161,14 @@ func TestSortingYieldsOnlyToHeavyUseOfTheDisk(t *testing.T) {
 		{"a slow consumer", read(5), false},
 		{"fast consumers", read(300), true},
 		{"fast writes", write(0), false},
-		{"slow writes", write(4 * busyWrite), true},
-		{"another set that fills", func(s *sortScene) { s.l.r.cfg.DiskLoad.record(s.now, 2<<20, false) }, true},
+		{"slow writes", write(4 * disk.BusyWrite), true},
+		{"another set that fills", func(s *sortScene) { s.l.r.files.DiskLoad.Record(s.now, 2<<20, false) }, true},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			s := newSortScene(t, newSet(t, 1))
-			s.l.r.sorter.retryAt = s.now + time.Second // the load is there first
 			s.freeDisks()
-			for range 2 * busyFor / TickInterval {
+			s.l.r.files.DiskLoad.Record(s.now+time.Second-disk.BusyFor, 0, true) // the load is there first
+			for range 2 * disk.BusyFor / TickInterval {
 				row.eachTick(s)
 				s.tick(1)
 			}
@@ -179,51 +181,26 @@ func TestSortingYieldsOnlyToHeavyUseOfTheDisk(t *testing.T) {
 }
 
 func TestSnapshotDoesNotWaitForTheSortOfABacklog(t *testing.T) {
-	for name, due := range map[string]func(*snapshotter){
-		"requested": func(c *snapshotter) { c.request(1) },
-		"by time":   func(c *snapshotter) { c.since, c.sameIndex = -time.Hour, false },
+	for name, due := range map[string]func(*maintain.Maintainer){
+		"requested": func(m *maintain.Maintainer) { m.RequestSnapshots(1) },
+		"by time":   func(m *maintain.Maintainer) { m.SnapshotEvery = time.Second },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSortScene(t, newSet(t, 1))
+			s.propose(s.l, "dead")
 			s.hold[1] = true
 			s.freeDisks()
 			s.elapse(time.Second)
-			require.NotNil(t, s.l.r.sorter.job)
-			due(&s.l.r.snapshotter)
+			require.True(t, s.l.r.files.Busy())
+			due(s.l.r.files)
 			s.elapse(time.Second)
 			s.hold[1] = false
 			s.work()
 			require.Zero(t, s.stats(s.l).Sorted)
-			require.Equal(t, s.now, s.l.r.snapshotter.since, "the snapshot has ended")
+			require.Equal(t, s.l.r.applied, s.l.r.storage.snapshot.Index, "the snapshot has ended")
 			s.elapse(sortRetry + time.Second)
 			require.Zero(t, s.stats(s.l).Unsorted)
 		})
-	}
-}
-
-func TestStepOfASortWaitsForABusyDisk(t *testing.T) {
-	for _, row := range []struct {
-		name    string
-		atThird func(*sortJob) // what happens during the third pause
-		pauses  int
-		err     error
-	}{
-		{"the disk becomes free", func(j *sortJob) { j.busy.Store(false) }, 3, nil},
-		{"a snapshot becomes due", func(j *sortJob) { j.yield.Store(true) }, 3, errStop},
-		{"the job is cancelled", func(j *sortJob) { j.cancel.Store(true) }, 3, errStop},
-		{"the disk stays busy", func(*sortJob) {}, maxSortPauses, errStop},
-	} {
-		job, pauses := new(sortJob), 0
-		job.busy.Store(true)
-		r := &Replica{pause: func(time.Duration) error {
-			pauses++
-			if pauses == 3 {
-				row.atThird(job)
-			}
-			return nil
-		}}
-		require.Equal(t, row.err, job.pace(r, new(atomic.Bool)).Step(), row.name)
-		require.Equal(t, row.pauses, pauses, row.name)
 	}
 }
 
@@ -234,8 +211,10 @@ func TestSortWithoutSpaceIsOnlyPostponed(t *testing.T) {
 	s.elapse(time.Second)
 	require.Zero(t, s.stats(s.l).Sorted)
 	require.NoError(t, s.l.err)
-	require.False(t, s.l.r.snapshotter.noSpace)
 	s.l.disk.SetBudget(-1)
+	snapshots := s.l.m.snapshots
+	s.elapse(2 * s.l.r.files.SnapshotEvery)
+	require.Equal(t, snapshots, s.l.m.snapshots, "no snapshot has lacked space, so none is repeated")
 	s.elapse(failedSortRetry)
 	require.Zero(t, s.stats(s.l).Unsorted)
 }

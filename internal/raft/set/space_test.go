@@ -215,7 +215,7 @@ func TestBallastMakesSpaceForSnapshot(t *testing.T) {
 		}
 		return n
 	}
-	l.r.snapshotter.request(1)
+	l.r.files.RequestSnapshots(1)
 	c.tick(2)
 	whole := ballast()
 	require.Positive(t, whole)
@@ -230,7 +230,7 @@ func TestBallastMakesSpaceForSnapshot(t *testing.T) {
 
 	l.disk.SetBudget(-1)
 	l.r.SetSpace(SpaceOK)
-	l.r.snapshotter.request(1)
+	l.r.files.RequestSnapshots(1)
 	c.tick(2)
 	require.Equal(t, whole, ballast())
 }
@@ -249,7 +249,7 @@ func TestFullDiskReclaimsSpaceAtOnce(t *testing.T) {
 		})
 		l.r.SetSpace(level)
 		c.fillUp(l, 300)
-		l.r.snapshotter.request(2)
+		l.r.files.RequestSnapshots(2)
 		c.tick(4)
 		require.Greater(t, l.st.Log().FirstIndex(), uint64(100))
 		require.Equal(t, level == SpaceOK, steps > 0, "%v: %d steps", level, steps)

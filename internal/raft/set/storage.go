@@ -53,16 +53,6 @@ func (s *storage) bytesFrom(index uint64) int64 {
 	return bytes
 }
 
-// segmentWith returns the number of the sealed segment that holds an entry, or 0 if the entry is in the active segment.
-func (s *storage) segmentWith(index uint64) uint64 {
-	for _, info := range s.log().Sealed() {
-		if info.First <= index && index <= info.Last {
-			return info.Number
-		}
-	}
-	return 0
-}
-
 // InitialState implements raft.Storage.
 func (s *storage) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
 	hs := s.store.Log().HardState()

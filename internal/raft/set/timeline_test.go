@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/observe/slow"
+	"github.com/opencmq/cmq/internal/raft/disk"
 )
 
 func TestTimelineAttributesWaitTime(t *testing.T) {
@@ -41,7 +42,7 @@ func TestTimelineAttributesWaitTime(t *testing.T) {
 			for range s.times {
 				r.disk, r.pendingProposals, m.queue = nil, 0, nil
 				if s.writes {
-					r.disk = new(Job)
+					r.disk = new(disk.Job)
 				}
 				if s.flies {
 					r.pendingProposals = 1

@@ -24,7 +24,7 @@ var bugs = []bug{
 		{"internal/raft/fetch/fetcher.go", "f.maybeExtend(now, w, send)", never},
 		{"internal/raft/fetch/attempt.go", "late.id != a.ID", always},
 		{"internal/raft/repair/download.go", "d.task.AbsentAt(d.Index)", always},
-		{"internal/raft/set/completeness.go", "live == nil", always},
+		{"internal/raft/maintain/completeness.go", "live == nil", always},
 	}},
 	{"late-purge", "I1", []edit{
 		{"internal/raft/transport/wire.go", "it.call.expires.IsZero()", always},

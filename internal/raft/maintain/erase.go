@@ -1,4 +1,4 @@
-package set
+package maintain
 
 import (
 	"cmp"
@@ -7,15 +7,18 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/backoff"
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/store"
 )
 
-// The eraser keeps Config.EraseDeadline. It schedules erasures (see package store), and tells how late they are. An erasure begins when
-// the oldest deletion has used up half of the deadline, so one erasure serves many deletions, and has the other half to finish:
+// The eraser keeps Settings.EraseDeadline. It schedules erasures (see package store), and tells how late they are. An
+// erasure begins when the oldest deletion has used up half of the deadline, so one erasure serves many deletions, and
+// has the other half to finish:
 //
 //	deletion ──── deadline/2 ────► seal the log ──► two snapshots ──► rewrite files ──► traces ──► … deadline
 //
-// Each replica erases on its own, and proposes nothing. A replica that starts does not know what its files hold, so it erases at once.
+// Each replica erases on its own, and proposes nothing. A replica that starts does not know what its files hold, so it
+// erases at once.
 
 // Deletions describes data that may have become unnecessary. The zero value means that there is none.
 type Deletions struct {
@@ -31,7 +34,8 @@ type Overdue struct {
 	Why string
 }
 
-// waiting is a condition that has lasted since some time, by Now.Mono. The zero value means that the condition does not hold.
+// waiting is a condition that has lasted since some time, by Now.Mono. The zero value means that the condition does not
+// hold.
 type waiting struct {
 	active bool
 	since  time.Duration // may be negative
@@ -83,15 +87,17 @@ func newEraser(cfg *Config) eraser {
 	return eraser{machine: machine, deadline: cfg.EraseDeadline}
 }
 
-func (e *eraser) tick(r *Replica, now Now) {
+func (e *eraser) tick(m *Maintainer, now Now) {
 	if e.machine == nil {
 		return
 	}
 	if !e.started {
-		e.started, e.currentAt = true, now.Mono-e.deadline/2
+		e.started = true
+		e.currentAt = now.Mono - e.deadline/2
 		e.newest = e.currentAt
 	}
-	// A replica that lags applies a deletion late, so the deadline counts from when the replica was last known to be current.
+	// A replica that lags applies a deletion late, so the deadline counts from when the replica was last known to be
+	// current.
 	if d := e.machine.TakeDeletions(); d.Any {
 		e.noteDeletion()
 		if d.UnknownDelay { // erase at once; currentAt may already be half a deadline ago, as it is after a start
@@ -99,21 +105,21 @@ func (e *eraser) tick(r *Replica, now Now) {
 		}
 		e.pending.from(e.currentAt - d.Delay)
 	}
-	if at := r.currentAt(now); at != 0 {
+	if at := m.Loop.Conditions(now).CurrentAt; at != 0 {
 		e.currentAt = max(e.currentAt, at)
 	}
 	e.recheckHold(now)
-	obstacle := r.erasureObstacle()
+	obstacle := m.erasureObstacle()
 	switch p := e.running; {
 	case p == nil && obstacle == "" && e.pending.active && now.Mono >= max(e.pending.since+e.deadline/2, e.notBefore):
-		e.begin(r, now)
+		e.begin(m, now)
 	case p == nil || p.busy:
 	case obstacle != "":
 		e.end(now, obstacle)
 	default:
-		e.requestSnapshot(r, now)
+		e.requestSnapshot(m, now)
 	}
-	e.updateOverdue(r, now, obstacle)
+	e.updateOverdue(m, now, obstacle)
 }
 
 // noteDeletion records that the files may have got dead data.
@@ -127,7 +133,8 @@ func (e *eraser) recheckHold(now Now) {
 	if !e.held.active || now.Mono < e.recheckAt {
 		return
 	}
-	e.hold, e.recheckAt = e.machine.ErasureHold(), now.Mono+e.deadline/16
+	e.hold = e.machine.ErasureHold()
+	e.recheckAt = now.Mono + e.deadline/16
 	if e.hold == "" {
 		e.pending.from(e.held.since)
 		e.held = waiting{}
@@ -135,66 +142,73 @@ func (e *eraser) recheckHold(now Now) {
 }
 
 // erasureObstacle says why the replica cannot erase now, or returns "".
-func (r *Replica) erasureObstacle() string {
+func (m *Maintainer) erasureObstacle() string {
 	switch {
-	case r.space() != SpaceOK:
+	case !m.Loop.State().hasSpace():
 		return "the disk has too little free space to rewrite files"
-	case r.rn == nil || r.failed != nil || r.download != nil:
+	case !m.Loop.State().Intact():
 		return "the replica is being repaired or copied from another replica"
-	case r.pins.HasBackup():
+	case m.Pins.HasBackup():
 		return "a running backup needs the deleted messages"
 	}
 	return ""
 }
 
-func (e *eraser) begin(r *Replica, now Now) {
+func (e *eraser) begin(m *Maintainer, now Now) {
 	p := &erasure{since: e.pending.since, began: now.Mono, hold: e.machine.ErasureHold(), busy: true}
-	e.running, e.pending = p, waiting{}
-	st := r.storage.store
-	r.jobs = append(r.jobs, &Job{
-		Class: Disk,
-		run: func() (err error) {
+	e.running = p
+	e.pending = waiting{}
+	st := m.Store
+	m.Loop.Start(&disk.Job{
+		Class: disk.Write,
+		Work: func() (err error) {
 			p.Erasure, err = st.BeginErasure()
 			return err
 		},
-		done: func(now Now, err error) {
+		Done: func(now Now, err error) {
 			p.busy = false
 			if err != nil {
 				e.end(now, err.Error())
 			}
-			r.afterJob(now, err, func(Now) {})
+			m.failIfPermanent(err)
 		},
 	})
 }
 
-// requestSnapshot requests the next of the erasure's two snapshots, once it would include the sealed segments. A replica that still needs
-// their entries gets a quarter of the deadline to fetch them. After that it has to catch up from a snapshot.
-func (e *eraser) requestSnapshot(r *Replica, now Now) {
-	p, c := e.running, &r.snapshotter
-	p.Index = min(p.Index, r.last) // a new leader may have truncated the log
+// requestSnapshot requests the next of the erasure's two snapshots, once it would include the sealed segments. A
+// replica that still needs their entries gets a quarter of the deadline to fetch them. After that it has to catch up
+// from a snapshot.
+func (e *eraser) requestSnapshot(m *Maintainer, now Now) {
+	p := e.running
+	c := &m.snapshotter
+	p.Index = min(p.Index, m.Loop.State().Last) // a new leader may have truncated the log
 	patient := now.Mono < p.began+e.deadline/4
 	switch {
 	case c.running || c.encoding:
-	case r.applied < p.Index && !patient:
+	case m.Loop.State().Applied < p.Index && !patient:
 		e.end(now, "the replica set cannot commit its newest log entries")
-	case r.applied >= p.Index && (r.keepFrom() > p.Index || !patient):
+	case m.Loop.State().Applied >= p.Index && (m.Loop.KeepFrom() > p.Index || !patient):
 		c.request(1)
 	}
 }
 
-// joinSnapshot returns the erasure that the job of a new snapshot must carry out, or nil. The caller then calls filesErased.
-func (e *eraser) joinSnapshot(r *Replica, now Now) *store.Erasure {
+// joinSnapshot returns the erasure that the job of a new snapshot must carry out, or nil. The caller then calls
+// filesErased.
+func (e *eraser) joinSnapshot(m *Maintainer, now Now) *store.Erasure {
 	p := e.running
-	if p == nil || p.busy || r.pins.HasBackup() || r.snapshotter.last < p.Index || r.keepFrom() <= p.Index && now.Mono < p.began+e.deadline/4 {
+	if p == nil || p.busy || m.Pins.HasBackup() || m.snapshotter.last < p.Index {
+		return nil
+	}
+	if m.Loop.KeepFrom() <= p.Index && now.Mono < p.began+e.deadline/4 {
 		return nil
 	}
 	p.busy = true
 	return &p.Erasure
 }
 
-// filesErased continues with the traces after the snapshot's job. They have their own job, because the first erasure reads all of them,
-// and snapshots must not wait for that.
-func (e *eraser) filesErased(r *Replica, now Now, obstacle string, err error) {
+// filesErased continues with the traces after the snapshot's job. They have their own job, because the first erasure
+// reads all of them, and snapshots must not wait for that.
+func (e *eraser) filesErased(m *Maintainer, now Now, obstacle string, err error) {
 	if err != nil {
 		obstacle = cmp.Or(obstacle, err.Error())
 	}
@@ -202,11 +216,12 @@ func (e *eraser) filesErased(r *Replica, now Now, obstacle string, err error) {
 		e.end(now, obstacle)
 		return
 	}
-	index, throttle := e.running.Index, r.throttle(r.cfg.MaintainRate, nil)
-	r.jobs = append(r.jobs, &Job{
-		Class: Scrub,
-		run:   func() error { return e.machine.EraseTraces(index, throttle) },
-		done: func(now Now, err error) {
+	index := e.running.Index
+	throttle := m.throttle(m.MaintainRate, nil)
+	m.Loop.Start(&disk.Job{
+		Class: disk.Scrub,
+		Work:  func() error { return e.machine.EraseTraces(index, throttle) },
+		Done: func(now Now, err error) {
 			if err != nil {
 				e.end(now, err.Error())
 				return
@@ -224,7 +239,9 @@ func (e *eraser) end(now Now, failure string) {
 		e.backoff = 0
 	}
 	e.backoff = backoff.Next(e.backoff, e.deadline/16, e.deadline/2)
-	e.running, e.failure, e.notBefore = nil, failure, now.Mono+e.backoff
+	e.running = nil
+	e.failure = failure
+	e.notBefore = now.Mono + e.backoff
 	switch {
 	case failure != "":
 		e.pending.from(p.since)
@@ -235,7 +252,7 @@ func (e *eraser) end(now Now, failure string) {
 }
 
 // updateOverdue finds the oldest deletion that may still be on a disk.
-func (e *eraser) updateOverdue(r *Replica, now Now, obstacle string) {
+func (e *eraser) updateOverdue(m *Maintainer, now Now, obstacle string) {
 	var worst Overdue
 	see := func(w waiting, why string) {
 		if by := now.Mono - w.since - e.deadline; w.active && by > worst.By {
@@ -249,26 +266,23 @@ func (e *eraser) updateOverdue(r *Replica, now Now, obstacle string) {
 	if p := e.running; p != nil {
 		see(waiting{true, p.since}, late)
 	}
-	if node := e.watchPeers(r, now); node != 0 {
+	if node := e.watchPeers(m, now); node != 0 {
 		see(e.stranded, fmt.Sprintf("node %d does not answer, and its disk may still have deleted messages", node))
 	}
 	if worst.By > 0 && e.overdue.By == 0 {
-		r.log.Warn("deleted messages may be on disk for longer than storage.erase_deadline", "why", worst.Why)
+		m.Logger.Warn("deleted messages may be on disk for longer than storage.erase_deadline", "why", worst.Why)
 	}
 	e.overdue = worst
 }
 
-// watchPeers returns, on the leader, a silent replica that may have stopped before it erased the latest deletions, or 0. A replica that
-// answers reports its own state.
-func (e *eraser) watchPeers(r *Replica, now Now) api.NodeID {
-	if r.leading && now.Mono-r.disks.leaderSince > peerTimeout {
-		for _, id := range r.others() {
-			if p := r.disks.peers[id]; !p.present(now) && (p.raftSeenAt == 0 || p.raftSeenAt < e.newest+e.deadline) {
-				e.stranded.from(e.newest)
-				return id
-			}
-		}
+// watchPeers returns, on the leader, a silent replica that may have stopped before it erased the latest deletions, or
+// 0. A replica that answers reports its own state.
+func (e *eraser) watchPeers(m *Maintainer, now Now) api.NodeID {
+	id := m.Loop.SilentPeer(now, e.newest+e.deadline)
+	if id == 0 {
+		e.stranded = waiting{}
+	} else {
+		e.stranded.from(e.newest)
 	}
-	e.stranded = waiting{}
-	return 0
+	return id
 }

@@ -1,4 +1,4 @@
-package set
+package maintain
 
 import (
 	"slices"
@@ -15,7 +15,7 @@ const (
 
 // bulkFetch fetches any number of messages from the peers, in batches. Start it with next.
 type bulkFetch struct {
-	r    *Replica
+	m    *Maintainer
 	refs []store.Ref // not requested yet
 	// take consumes a batch, and then reports whether it could keep the messages.
 	take func(now Now, got []store.Message, then func(now Now, kept bool))
@@ -36,9 +36,10 @@ func (f *bulkFetch) next(now Now) {
 		f.done(now, f)
 	default:
 		n := min(len(f.refs), batchMessages)
-		f.task, f.refs = fetch.NewMessagesTask(f.refs[:n], f.batchDone), f.refs[n:]
+		f.task = fetch.NewMessagesTask(f.refs[:n], f.batchDone)
+		f.refs = f.refs[n:]
 		f.task.MaxBytes = batchBytes
-		f.r.fetcher.Add(f.task)
+		f.m.Fetcher.Add(f.task)
 	}
 }
 
@@ -55,7 +56,8 @@ func (f *bulkFetch) batchDone(now Now, found []store.Message, missing []store.Re
 		if kept {
 			f.found += len(found)
 		} else {
-			f.refs, f.unsure = nil, true
+			f.refs = nil
+			f.unsure = true
 		}
 		f.next(now)
 	})
@@ -65,6 +67,6 @@ func (f *bulkFetch) batchDone(now Now, found []store.Message, missing []store.Re
 func (f *bulkFetch) cancel() {
 	if f != nil {
 		f.cancelled = true
-		f.r.fetcher.Cancel(f.task)
+		f.m.Fetcher.Cancel(f.task)
 	}
 }

@@ -1,4 +1,4 @@
-package set
+package maintain
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -16,11 +17,10 @@ import (
 // part in Raft, but does not count as a copy of the data. See "Complete replicas" in DESIGN.md.
 
 const (
-	// maxMissing limits the missing messages that one scan reports. The next scan finds the others.
-	maxMissing = 16 << 10
-	// refetchDelay is the pause after a scan or a fetch that did not reach a result. It exceeds seedingTimeout, because
-	// the leader takes any request for messages as a sign that its MsgSnap has arrived.
-	refetchDelay = 2 * seedingTimeout
+	// RefetchDelay is the pause after a scan or a fetch that did not reach a result. It exceeds the time for which
+	// a leader waits for a follower that it seeds, because it takes any request for messages as a sign that its MsgSnap
+	// has arrived.
+	RefetchDelay = 10 * time.Second
 )
 
 // Completeness says whether a replica has the messages that its state needs.
@@ -36,12 +36,13 @@ type Completeness struct {
 // Complete reports whether the replica is known to have every message that any replica can supply.
 func (c Completeness) Complete() bool { return !c.Checking && c.Missing == 0 }
 
-func (r *Replica) completeness() Completeness {
-	c := r.scrub.completeness()
-	c.LostFiles = r.files.lost
-	logInDoubt := r.pendingRepair != nil || len(r.scrub.suspects) > 0 || r.scrub.checking
-	c.Checking = c.Checking || !r.completer.scanned || logInDoubt || c.LostFiles > 0
-	c.Missing = max(c.Missing, len(r.completer.missing)) // both count the messages of a file that is gone
+// Completeness says whether the replica counts as a copy of the data.
+func (m *Maintainer) Completeness() Completeness {
+	c := m.scrub.completeness()
+	c.LostFiles = m.files.lost
+	logInDoubt := m.Loop.State().RepairPending || len(m.scrub.suspects) > 0 || m.scrub.checking
+	c.Checking = c.Checking || !m.completer.scanned || logInDoubt || c.LostFiles > 0
+	c.Missing = max(c.Missing, len(m.completer.missing)) // both count the messages of a file that is gone
 	return c
 }
 
@@ -56,7 +57,7 @@ type completer struct {
 	daily   dailyScan
 
 	rescan  bool   // a fetch has outdated the latest scan
-	resume  uint64 // the entry at which the fetched list was cut off by maxMissing; 0: it was not
+	resume  uint64 // the entry at which the fetched list was cut off by MaxMissing; 0: it was not
 	fetch   *bulkFetch
 	retryAt time.Duration
 }
@@ -77,69 +78,73 @@ func (c *completer) refsRepaired() {
 // needsFullScan reports whether a snapshot's job must check all live messages. Otherwise it checks only those of the
 // files that have changed. flushing is true if full buffers have caused the snapshot. A complete replica then omits the
 // full scan in any case, or one lost message would make the cost of a send grow with the backlog.
-func (c *completer) needsFullScan(r *Replica, flushing bool) bool {
-	doubts := c.absent != nil || c.partial || r.storage.store.Incomplete()
-	return !r.completeness().Complete() || (doubts && !flushing)
+func (c *completer) needsFullScan(m *Maintainer, flushing bool) bool {
+	doubts := c.absent != nil || c.partial || m.Store.Incomplete()
+	return !m.Completeness().Complete() || (doubts && !flushing)
 }
 
 // step starts the next scan or fetch, if one is due.
-func (c *completer) step(r *Replica, now Now) {
+func (c *completer) step(m *Maintainer, now Now) {
 	switch {
-	case !r.intact() || c.fetch != nil || now.Mono < c.retryAt:
+	case !m.Loop.State().Intact() || c.fetch != nil || now.Mono < c.retryAt:
 	case !c.scanned || c.rescan:
-		c.maybeScanNewestSnapshot(r)
+		c.maybeScanNewestSnapshot(m)
 	case len(c.missing)+len(c.recheck) > 0:
-		c.startFetch(r, now)
+		c.startFetch(m, now)
 	}
 }
 
 // maybeScanNewestSnapshot scans without taking a snapshot, so it also works on a full disk. It runs as the
 // snapshotter's job, so that no compaction replaces files meanwhile.
-func (c *completer) maybeScanNewestSnapshot(r *Replica) {
-	s := &r.snapshotter
+func (c *completer) maybeScanNewestSnapshot(m *Maintainer) {
+	s := &m.snapshotter
 	if s.running || s.encoding {
 		return
 	}
-	s.running, s.stop = true, new(atomic.Bool)
-	scan, throttle := c.newScan(r), r.throttle(r.cfg.MaintainRate, s.stop)
+	s.running = true
+	s.stop = new(atomic.Bool)
+	scan := c.newScan(m)
+	throttle := m.throttle(m.MaintainRate, s.stop)
 	scan.resume = c.resume
-	st, machine, index := r.storage.store, r.machine, r.storage.snapshot.Index
-	r.jobs = append(r.jobs, &Job{
-		Class: Maintenance,
-		run: func() error {
+	st := m.Store
+	machine := m.Machine
+	index := m.Loop.State().SnapshotIndex
+	m.Loop.Start(&disk.Job{
+		Class: disk.Maintenance,
+		Work: func() error {
 			return withLiveOf(st, machine, index, func(live store.Live) error { return scan.run(st, live, throttle) })
 		},
-		done: func(now Now, err error) {
+		Done: func(now Now, err error) {
 			s.running = false
 			if !c.scanned && errors.As(err, new(*msgindex.PartialError)) {
-				r.scrub.distrust(r)
+				m.scrub.distrust(m)
 			}
-			c.record(r, scan)
-			if !scan.finished && !errors.Is(err, errStop) {
-				c.scanFailed(r, now, err)
+			c.record(m, scan)
+			if !scan.finished && !errors.Is(err, disk.ErrStop) {
+				c.scanFailed(m, now, err)
 			}
 		},
 	})
 }
 
 // scanFailed follows a scan of the newest snapshot that could not read the files. A new snapshot may be readable.
-func (c *completer) scanFailed(r *Replica, now Now, err error) {
-	r.log.Warn("the check for missing messages could not read this replica's files; retrying", "error", err)
-	c.retryAt = now.Mono + refetchDelay
-	r.snapshotter.request(1)
+func (c *completer) scanFailed(m *Maintainer, now Now, err error) {
+	m.Logger.Warn("the check for missing messages could not read this replica's files; retrying", "error", err)
+	c.retryAt = now.Mono + RefetchDelay
+	m.snapshotter.request(1)
 }
 
 // record stores the result of a full scan.
-func (c *completer) record(r *Replica, scan *missingScan) {
+func (c *completer) record(m *Maintainer, scan *missingScan) {
 	if !scan.finished {
 		return
 	}
 	switch {
 	case len(scan.missing) > 0 && len(c.missing) == 0:
-		r.log.Warn("this replica lacks messages; it does not count as a copy until it has fetched them from the other replicas",
-			"count", len(scan.missing))
+		m.Logger.Warn("this replica lacks messages; it does not count as a copy until it has fetched them "+
+			"from the other replicas", "count", len(scan.missing))
 	case len(scan.missing) == 0 && len(c.missing) > 0:
-		r.log.Info("this replica is complete again")
+		m.Logger.Info("this replica is complete again")
 		c.fetch.cancel()
 		c.fetch = nil
 	}
@@ -149,28 +154,31 @@ func (c *completer) record(r *Replica, scan *missingScan) {
 	if len(scan.missing)+len(scan.recheck) == 0 {
 		c.absent = nil
 	}
-	c.scanned, c.missing = true, scan.missing
+	c.scanned = true
+	c.missing = scan.missing
 	c.resume = 0
-	c.partial, c.daily = scan.partial, dailyScan{}
+	c.partial = scan.partial
+	c.daily = dailyScan{}
 	c.rescan = slices.ContainsFunc(scan.missing, c.absent.Has) // a fetch has ended during the scan
 }
 
-func (c *completer) startFetch(r *Replica, now Now) {
-	knowsPeers := r.catchUp.done // a lagging replica may not know of a new member that has the messages
+func (c *completer) startFetch(m *Maintainer, now Now) {
+	knowsPeers := m.Loop.State().CaughtUp // a lagging replica may not know of a new member that has the messages
 	refs := slices.Concat(c.missing, c.recheck)
 	c.recheck = nil
 	resume := uint64(0)
-	if len(c.missing) == r.maxMissing {
+	if len(c.missing) == m.MaxMissing {
 		resume = c.missing[len(c.missing)-1].Index
 	}
-	c.fetch = &bulkFetch{r: r, refs: refs, take: r.storeMessages, done: func(now Now, f *bulkFetch) {
-		c.fetch, c.rescan = nil, c.rescan || f.found > 0
+	c.fetch = &bulkFetch{m: m, refs: refs, take: m.storeMessages, done: func(now Now, f *bulkFetch) {
+		c.fetch = nil
+		c.rescan = c.rescan || f.found > 0
 		c.resume = resume
 		if knowsPeers {
-			c.addAbsent(r, f.absent)
+			c.addAbsent(m, f.absent)
 		}
 		if f.unsure || (len(f.absent) > 0 && !knowsPeers) {
-			c.retryLater(r, now)
+			c.retryLater(m, now)
 		}
 	}}
 	c.fetch.next(now)
@@ -178,27 +186,29 @@ func (c *completer) startFetch(r *Replica, now Now) {
 
 // addAbsent records messages that no replica has. They do not count as missing, or the replica would stay
 // incomplete forever.
-func (c *completer) addAbsent(r *Replica, refs []store.Ref) {
+func (c *completer) addAbsent(m *Maintainer, refs []store.Ref) {
 	refs = slices.DeleteFunc(refs, c.absent.Has)
 	if len(refs) == 0 {
 		return
 	}
-	r.log.Warn("no replica has some messages of this replica's snapshot: they were deleted since, or they are lost; "+
-		"a lost message is reported when a consumer would receive it", "count", len(refs), "first_index", refs[0].Index)
+	m.Logger.Warn("no replica has some messages of this replica's snapshot: they were deleted since, "+
+		"or they are lost; a lost message is reported when a consumer would receive it",
+		"count", len(refs), "first_index", refs[0].Index)
 	absent := store.RefSet{}
 	maps.Copy(absent, c.absent)
 	for _, ref := range refs {
 		absent.Add(ref)
 	}
-	c.absent, c.rescan = absent, true
+	c.absent = absent
+	c.rescan = true
 }
 
 // retryLater follows a fetch without a result. The messages may have been deleted since the newest snapshot, and the
 // scan of a new snapshot shows that without any peer.
-func (c *completer) retryLater(r *Replica, now Now) {
-	c.retryAt = now.Mono + refetchDelay
-	if r.applied > r.snapshotter.last {
-		r.snapshotter.request(1)
+func (c *completer) retryLater(m *Maintainer, now Now) {
+	c.retryAt = now.Mono + RefetchDelay
+	if m.Loop.State().Applied > m.snapshotter.last {
+		m.snapshotter.request(1)
 	}
 }
 
@@ -212,8 +222,8 @@ type missingScan struct {
 	resume           uint64 // see completer
 }
 
-func (c *completer) newScan(r *Replica) *missingScan {
-	return &missingScan{absent: c.absent, limit: r.maxMissing}
+func (c *completer) newScan(m *Maintainer) *missingScan {
+	return &missingScan{absent: c.absent, limit: m.MaxMissing}
 }
 
 var errEnough = errors.New("enough was found")
@@ -242,7 +252,8 @@ func (s *missingScan) find(st *store.Store, live store.Live, throttle func(int) 
 		if err != nil && !errors.As(err, new(*msgindex.PartialError)) {
 			return err
 		}
-		s.missing, s.recheck = nil, nil
+		s.missing = nil
+		s.recheck = nil
 	}
 	return st.Missing(live, throttle, s.add)
 }

@@ -1,10 +1,11 @@
-package set
+package maintain
 
 import (
 	"errors"
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -56,22 +57,30 @@ type dailyScan struct {
 	yield *atomic.Bool  // ends the running job; nil if there is none
 }
 
-func (c *completer) dailyScanDue(r *Replica, now Now) bool {
+func (c *completer) dailyScanDue(m *Maintainer, now Now) bool {
 	if c.daily.at == 0 {
 		c.daily.at = now.Mono + dailyScanPause
 	}
-	return now.Mono >= max(c.daily.at, c.retryAt) && r.intact() && r.completeness().Complete()
+	return now.Mono >= max(c.daily.at, c.retryAt) && m.Loop.State().Intact() && m.Completeness().Complete()
 }
 
 // continueDailyScan starts a job that scans the newest snapshot until it is done or must yield.
-func (c *completer) continueDailyScan(r *Replica, now Now) {
-	s, yield, overflow := &r.snapshotter, new(atomic.Bool), new(atomic.Bool)
-	s.running, s.stop, s.overflow = true, new(atomic.Bool), overflow
-	yield.Store(s.due(r, now))
+func (c *completer) continueDailyScan(m *Maintainer, now Now) {
+	s := &m.snapshotter
+	yield := new(atomic.Bool)
+	overflow := new(atomic.Bool)
+	s.running = true
+	s.stop = new(atomic.Bool)
+	s.overflow = overflow
+	yield.Store(s.due(m, now))
 	c.daily.yield = yield
-	scan, throttle := c.newRangeScan(), r.throttle(r.cfg.MaintainRate, s.stop)
-	st, machine, index := r.storage.store, r.machine, r.storage.snapshot.Index
-	from, finished := c.daily.from, false
+	scan := c.newRangeScan()
+	throttle := m.throttle(m.MaintainRate, s.stop)
+	st := m.Store
+	machine := m.Machine
+	index := m.Loop.State().SnapshotIndex
+	from := c.daily.from
+	finished := false
 	scanParts := func(live store.Live) (err error) {
 		finished = live == nil
 		for !finished {
@@ -87,23 +96,24 @@ func (c *completer) continueDailyScan(r *Replica, now Now) {
 		}
 		return nil
 	}
-	r.jobs = append(r.jobs, &Job{
-		Class: Maintenance,
-		run:   func() error { return withLiveOf(st, machine, index, scanParts) },
-		done: func(now Now, err error) {
+	m.Loop.Start(&disk.Job{
+		Class: disk.Maintenance,
+		Work:  func() error { return withLiveOf(st, machine, index, scanParts) },
+		Done: func(now Now, err error) {
 			s.running = false
-			c.daily.from, c.daily.yield = from, nil
+			c.daily.from = from
+			c.daily.yield = nil
 			if finished {
 				c.daily = dailyScan{}
 			}
 			if scan.partial {
-				r.scrub.startSoon()
+				m.scrub.startSoon()
 			}
 			switch {
-			case errors.Is(err, errStop):
-				c.daily.at = now.Mono + refetchDelay
+			case errors.Is(err, disk.ErrStop):
+				c.daily.at = now.Mono + RefetchDelay
 			case err != nil:
-				c.scanFailed(r, now, err)
+				c.scanFailed(m, now, err)
 			}
 			c.recordRange(scan)
 		},

@@ -1,8 +1,9 @@
-package set
+package maintain
 
 import (
 	"time"
 
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/raft/serve"
 )
 
@@ -27,14 +28,15 @@ type backupPause struct {
 func (p backupPause) lasts(now Now) bool { return p.compactions > 0 && now.Mono < p.until }
 
 // keepsBackup reports whether a backup's pin outlasts the next snapshot.
-func (r *Replica) keepsBackup(x *serve.Pin) bool {
-	return r.disks.local == SpaceOK || (r.disks.local == SpaceSoft && x.OnFullDisk && r.leading)
+func (m *Maintainer) keepsBackup(x *serve.Pin) bool {
+	state := m.Loop.State()
+	return state.Space == disk.SpaceOK || (state.Space == disk.SpaceSoft && x.OnFullDisk && state.Leading)
 }
 
 // backupStopsCompaction reports whether the next snapshot would keep the deleted data for a backup.
-func (r *Replica) backupStopsCompaction() bool {
-	for _, x := range r.pins.Backups {
-		if r.keepsBackup(x) {
+func (m *Maintainer) backupStopsCompaction() bool {
+	for _, x := range m.Pins.Backups {
+		if m.keepsBackup(x) {
 			return true
 		}
 	}
@@ -43,24 +45,24 @@ func (r *Replica) backupStopsCompaction() bool {
 
 // releaseBackups releases the pins for which the disk is too full, and reports whether there were any. The caller must
 // request the snapshots that end the pause.
-func (r *Replica) releaseBackups(now Now) (released bool) {
-	for _, x := range r.pins.Backups {
-		if !r.keepsBackup(x) {
-			r.pins.Drop(x)
+func (m *Maintainer) releaseBackups(now Now) (released bool) {
+	for _, x := range m.Pins.Backups {
+		if !m.keepsBackup(x) {
+			m.Pins.Drop(x)
 			released = true
 		}
 	}
 	if released {
-		r.backupPause = backupPause{compactionsToFree, now.Mono + maxBackupPause}
+		m.backupPause = backupPause{compactionsToFree, now.Mono + maxBackupPause}
 	}
 	return released
 }
 
-// admitsBackup reports whether a backup may pin a snapshot now. A backup that restarts because of another set may still
+// AdmitsBackup reports whether a backup may pin a snapshot now. A backup that restarts because of another set may still
 // have its earlier pin here, and must not exchange it for one that stays.
-func (r *Replica) admitsBackup(now Now) bool {
-	if r.disks.local == SpaceSoft && r.releaseBackups(now) {
-		r.snapshotter.request(compactionsToFree)
+func (m *Maintainer) AdmitsBackup(now Now) bool {
+	if m.Loop.State().Space == disk.SpaceSoft && m.releaseBackups(now) {
+		m.snapshotter.request(compactionsToFree)
 	}
-	return !r.backupPause.lasts(now)
+	return !m.backupPause.lasts(now)
 }

@@ -1,4 +1,4 @@
-package set
+package maintain
 
 import (
 	"errors"
@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/raft/fetch"
-	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
@@ -22,8 +22,8 @@ const (
 	unlistedPause = time.Minute
 )
 
-// scrubber periodically reads all files at a limited rate, and repairs corrupted log entries, archived messages, references and
-// snapshots, using the replicas that still have the data.
+// scrubber periodically reads all files at a limited rate, and repairs corrupted log entries, archived messages,
+// references and snapshots, using the replicas that still have the data.
 type scrubber struct {
 	pass     *store.ScrubPass // nil between passes
 	running  bool             // a job is working on pass
@@ -47,8 +47,8 @@ type ScrubStats struct {
 	Damaged uint64 // damaged places found
 }
 
-// damagedFile is a damaged archive file. Its repair has three steps: find the unreadable messages, fetch them, and rewrite the file.
-// Files are repaired one at a time, so memory holds at most one file's messages.
+// damagedFile is a damaged archive file. Its repair has three steps: find the unreadable messages, fetch them, and
+// rewrite the file. Files are repaired one at a time, so memory holds at most one file's messages.
 type damagedFile struct {
 	store.Damage
 	scanned     bool
@@ -72,8 +72,8 @@ func (s *scrubber) completeness() Completeness {
 }
 
 // distrust makes the replica count as incomplete until a pass, which starts soon, has listed its damage.
-func (s *scrubber) distrust(r *Replica) {
-	if r.cfg.ScrubRate > 0 && len(r.others()) > 0 {
+func (s *scrubber) distrust(m *Maintainer) {
+	if m.ScrubRate > 0 && m.Loop.HasPeers() {
 		s.setUnlisted()
 		s.startSoon()
 	}
@@ -86,91 +86,94 @@ func (s *scrubber) setUnlisted() {
 }
 
 // updateMarker records on disk whether damage awaits its repair.
-func (s *scrubber) updateMarker(r *Replica) {
-	damaged := s.completeness().Checking && len(r.others()) > 0
+func (s *scrubber) updateMarker(m *Maintainer) {
+	damaged := s.completeness().Checking && m.Loop.HasPeers()
 	if damaged != s.marked {
 		s.marked = damaged
-		r.onDisk(func() error { return r.storage.store.MarkDamaged(damaged) }, func(Now) {})
+		m.onDisk(func() error { return m.Store.MarkDamaged(damaged) }, func(Now) {})
 	}
 }
 
 // startSoon makes the next pass start at the next tick.
 func (s *scrubber) startSoon() { s.early = true }
 
-func (s *scrubber) tick(r *Replica, now Now) {
+func (s *scrubber) tick(m *Maintainer, now Now) {
 	if s.next == 0 {
 		s.next = now.Mono + scrubFirst
 	}
-	if r.rn == nil || r.failed != nil {
+	if !m.Loop.State().InRaft || m.Loop.State().Failed {
 		return
 	}
-	s.awaitRetired(r, now)
-	s.repairArchive(r, now)
-	s.updateMarker(r)
-	if s.running || r.cfg.ScrubRate < 0 || r.download != nil {
+	s.awaitRetired(m, now)
+	s.repairArchive(m, now)
+	s.updateMarker(m)
+	if s.running || m.ScrubRate < 0 || m.Loop.State().Downloading {
 		return
 	}
 	if s.pass == nil && (now.Mono >= s.next || s.early) {
-		s.pass = r.storage.store.NewScrubPass()
+		s.pass = m.Store.NewScrubPass()
 		s.early = false
 		s.unlistedNow = false
 	}
 	if s.pass != nil {
-		s.continuePass(r)
+		s.continuePass(m)
 	}
 }
 
 // continuePass starts a job that reads files until one is damaged. The message index comes last, as one unit, because
 // its lanes are spread over its files.
-func (s *scrubber) continuePass(r *Replica) {
+func (s *scrubber) continuePass(m *Maintainer) {
 	s.running = true
-	pass, throttle := s.pass, r.throttle(r.cfg.ScrubRate, nil)
-	refs, _ := r.machine.(References)
+	pass := s.pass
+	throttle := m.throttle(m.ScrubRate, nil)
+	refs, _ := m.Machine.(References)
 	var found []store.Damage
 	var lanes []laneDamage
-	r.jobs = append(r.jobs, &Job{
-		Class: Scrub, Bytes: fetch.PartBytes,
-		run: func() error {
+	m.Loop.Start(&disk.Job{
+		Class: disk.Scrub, Bytes: fetch.PartBytes,
+		Work: func() error {
 			found = pass.Continue(throttle)
 			if len(found) > 0 || pass.Err() != nil || refs == nil {
 				return pass.Err()
 			}
-			return refs.VerifyRefs(throttle, func(key msgindex.Key, lo, hi uint64) { lanes = append(lanes, laneDamage{key, lo, hi}) })
+			return refs.VerifyRefs(throttle, func(key msgindex.Key, lo, hi uint64) {
+				lanes = append(lanes, laneDamage{key, lo, hi})
+			})
 		},
-		done: func(now Now, err error) {
+		Done: func(now Now, err error) {
 			s.running = false
 			if len(found) > 0 {
-				s.handleDamage(r, now, found)
+				s.handleDamage(m, now, found)
 			} else {
-				s.endPass(r, now, lanes, err)
+				s.endPass(m, now, lanes, err)
 			}
 		},
 	})
 }
 
-func (s *scrubber) endPass(r *Replica, now Now, lanes []laneDamage, err error) {
+func (s *scrubber) endPass(m *Maintainer, now Now, lanes []laneDamage, err error) {
 	s.pass = nil
-	s.next = now.Mono + r.cfg.ScrubPause
+	s.next = now.Mono + m.ScrubPause
 	s.stats.Passes++
 	s.unlisted = s.unlistedNow || (s.unlisted && err != nil)
-	s.handleDamagedRefs(r, now, lanes)
+	s.handleDamagedRefs(m, now, lanes)
 	if s.unlisted {
 		s.next = min(s.next, now.Mono+unlistedPause)
 	}
-	if err != nil && !errors.Is(err, errStop) {
-		r.log.Warn("the background check for damaged files could not read all files; retrying later", "error", err)
+	if err != nil && !errors.Is(err, disk.ErrStop) {
+		m.Logger.Warn("the background check for damaged files could not read all files; retrying later", "error", err)
 	}
 }
 
 // handleDamage starts the appropriate repair for each damaged file.
-func (s *scrubber) handleDamage(r *Replica, now Now, found []store.Damage) {
+func (s *scrubber) handleDamage(m *Maintainer, now Now, found []store.Damage) {
 	var segments []uint64
 	for _, d := range found {
 		if d.Absent {
-			r.files.checkSoon()
+			m.files.checkSoon()
 			continue
 		}
-		s.logDamage(r, d)
+		s.logDamage(m, d)
 		switch d.Kind {
 		case store.KindLog:
 			if !slices.Contains(segments, d.Number) {
@@ -181,26 +184,29 @@ func (s *scrubber) handleDamage(r *Replica, now Now, found []store.Damage) {
 				continue
 			}
 			queued := s.enqueue(d)
-			if !queued && r.cfg.ScrubRate > 0 {
+			if !queued && m.ScrubRate > 0 {
 				s.setUnlisted()
 			}
 		case store.KindSnapshot, store.KindManifest:
-			r.snapshotter.request(1)
+			m.snapshotter.request(1)
 		case store.KindSpare:
-			r.onDisk(r.storage.log().RenewSpare, func(Now) {}) // an ordinary job: no append depends on its result
+			m.onDisk(m.Store.Log().RenewSpare, func(Now) {}) // an ordinary job: no append depends on its result
 		}
 	}
 	if len(segments) > 0 {
-		r.scheduleRepair(now, segments, &segment.DamageError{File: found[0].File, Offset: found[0].Offset, Why: found[0].Why})
+		why := &segment.DamageError{File: found[0].File, Offset: found[0].Offset, Why: found[0].Why}
+		m.RepairLog(now, segments, why)
 	}
 }
 
 // logDamage logs and counts a damaged place.
-func (s *scrubber) logDamage(r *Replica, d store.Damage) {
+func (s *scrubber) logDamage(m *Maintainer, d store.Damage) {
 	s.stats.Damaged++
-	r.log.Error("a file is damaged", "file", d.File, "offset", d.Offset, "why", d.Why)
+	m.Logger.Error("a file is damaged", "file", d.File, "offset", d.Offset, "why", d.Why)
 	if d.AwaitingRestore {
-		r.log.Error("a whole file is lost and this is the only replica: the file's messages cannot be received until you put the file back; when the node next starts, it prints how to continue without the file", "file", d.File)
+		m.Logger.Error("a whole file is lost and this is the only replica: the file's messages "+
+			"cannot be received until you put the file back; when the node next starts, "+
+			"it prints how to continue without the file", "file", d.File)
 	}
 }
 
@@ -216,17 +222,18 @@ func (s *scrubber) enqueue(d store.Damage) bool {
 	return true
 }
 
-// awaitRetired requests snapshots until the retired segments have left the log. Lagging or seeding replicas may keep them there for
-// a while. Afterwards a scrub finds any damage in them as archive files.
-func (s *scrubber) awaitRetired(r *Replica, now Now) {
+// awaitRetired requests snapshots until the retired segments have left the log. Lagging or seeding replicas may keep
+// them there for a while. Afterwards a scrub finds any damage in them as archive files.
+func (s *scrubber) awaitRetired(m *Maintainer, now Now) {
 	switch {
-	case s.retired == 0 || r.snapshotter.running:
-	case r.storage.log().FirstIndex() > s.retired:
+	case s.retired == 0 || m.snapshotter.running:
+	case m.Store.Log().FirstIndex() > s.retired:
 		s.retired = 0
 		s.startSoon()
-	case r.backupStopsCompaction(): // no snapshot would shorten the log
-	case r.applied >= s.retired && now.Mono-r.snapshotter.since >= lowSpaceSnapshotInterval && r.keepFrom() > s.retired:
-		r.snapshotter.request(keptSnapshots)
+	case m.backupStopsCompaction(): // no snapshot would shorten the log
+	case m.Loop.State().Applied < s.retired:
+	case now.Mono-m.snapshotter.since >= lowSpaceSnapshotInterval && m.Loop.KeepFrom() > s.retired:
+		m.snapshotter.request(KeptSnapshots)
 	}
 }
 
@@ -238,10 +245,10 @@ func (s *scrubber) first() *damagedFile {
 	return s.damaged[0]
 }
 
-// repairArchive advances the repair of the first damaged file. One snapshot job finds the missing messages, the scrubber fetches
-// them, and another snapshot job rewrites the file.
-func (s *scrubber) repairArchive(r *Replica, now Now) {
-	if r.snapshotter.running {
+// repairArchive advances the repair of the first damaged file. One snapshot job finds the missing messages, the
+// scrubber fetches them, and another snapshot job rewrites the file.
+func (s *scrubber) repairArchive(m *Maintainer, now Now) {
+	if m.snapshotter.running {
 		return
 	}
 	// The next pass finds a file with damaged references again. The references may be repaired by then.
@@ -250,18 +257,20 @@ func (s *scrubber) repairArchive(r *Replica, now Now) {
 	switch {
 	case f == nil || now.Mono < f.retryAt:
 	case !f.scanned || f.ready:
-		if !r.backupStopsCompaction() { // during a backup, the snapshot's job leaves the file alone
-			r.snapshotter.request(1)
+		if !m.backupStopsCompaction() { // during a backup, the snapshot's job leaves the file alone
+			m.snapshotter.request(1)
 		}
 	case !f.fetching:
-		s.fetchUnreadable(r, now, f)
+		s.fetchUnreadable(m, now, f)
 	}
 }
 
 // fetchUnreadable fetches the unreadable messages of the first damaged file. If that brings nothing because a peer does
 // not answer, the file stays as it is, and its repair starts again later.
-func (s *scrubber) fetchUnreadable(r *Replica, now Now, f *damagedFile) {
-	f.fetching, f.found, f.unreadable = true, make(map[store.Ref]store.Message), len(f.missing)
+func (s *scrubber) fetchUnreadable(m *Maintainer, now Now, f *damagedFile) {
+	f.fetching = true
+	f.found = make(map[store.Ref]store.Message)
+	f.unreadable = len(f.missing)
 	take := func(now Now, got []store.Message, then func(Now, bool)) {
 		for i := range got {
 			f.found[got[i].Ref] = got[i]
@@ -270,20 +279,22 @@ func (s *scrubber) fetchUnreadable(r *Replica, now Now, f *damagedFile) {
 	}
 	done := func(now Now, result *bulkFetch) {
 		if result.unsure && result.found == 0 {
-			again := &damagedFile{Damage: f.Damage, unreadable: f.unreadable, retryAt: now.Mono + refetchDelay}
+			again := &damagedFile{Damage: f.Damage, unreadable: f.unreadable, retryAt: now.Mono + RefetchDelay}
 			s.damaged = append(s.damaged[1:], again)
 			return
 		}
 		if len(result.absent) > 0 {
-			r.log.Error("some messages cannot be fetched from any replica", "count", len(result.absent), "first_index", result.absent[0].Index)
+			m.Logger.Error("some messages cannot be fetched from any replica",
+				"count", len(result.absent), "first_index", result.absent[0].Index)
 		}
-		f.fetching, f.ready = false, true
+		f.fetching = false
+		f.ready = true
 	}
-	(&bulkFetch{r: r, refs: f.missing, take: take, done: done}).next(now)
+	(&bulkFetch{m: m, refs: f.missing, take: take, done: done}).next(now)
 }
 
-// repair runs in a snapshot job, and either scans the damaged file or rewrites it. An unreadable message that no peer has
-// supplied is left out. The same job then finds it missing, and the completer keeps asking for it.
+// repair runs in a snapshot job, and either scans the damaged file or rewrites it. An unreadable message that no peer
+// has supplied is left out. The same job then finds it missing, and the completer keeps asking for it.
 func (f *damagedFile) repair(st *store.Store, live store.Live, throttle func(int) error) error {
 	err := f.advance(st, live, throttle)
 	f.refsDamaged = errors.As(err, new(*msgindex.PartialError))
@@ -295,7 +306,8 @@ func (f *damagedFile) advance(st *store.Store, live store.Live, throttle func(in
 		err := live.Each(f.Lo, f.Hi, func(run store.Run) error {
 			for i := range run.N {
 				ref := store.Ref{Index: run.Index, Slot: run.Slot + i}
-				if _, err := st.Message(ref); err != nil && (store.IsDamage(err) || errors.Is(err, store.ErrMessageNotFound)) {
+				_, err := st.Message(ref)
+				if store.IsDamage(err) || errors.Is(err, store.ErrMessageNotFound) {
 					f.missing = append(f.missing, ref)
 				} else if err != nil {
 					return err
@@ -312,8 +324,8 @@ func (f *damagedFile) advance(st *store.Store, live store.Live, throttle func(in
 	_, err := st.Rewrite(f.Damage, live, func(refs []store.Ref) ([]store.Message, error) {
 		var out []store.Message
 		for _, ref := range refs {
-			if m, ok := f.found[ref]; ok {
-				out = append(out, m)
+			if found, ok := f.found[ref]; ok {
+				out = append(out, found)
 			}
 		}
 		return out, nil
@@ -322,15 +334,25 @@ func (f *damagedFile) advance(st *store.Store, live store.Live, throttle func(in
 	return err
 }
 
-// suspect schedules a check of the log segment with an unreadable entry, or of the archive if it is not in the log.
-func (r *Replica) suspect(index uint64) {
-	s := &r.scrub
-	if log := r.storage.log(); index < log.FirstIndex() || index > log.LastIndex() {
-		r.storage.store.Suspect(index)
+// Suspect schedules a check of the log segment with an unreadable entry, or of the archive if it is not in the log.
+func (m *Maintainer) Suspect(index uint64) {
+	s := &m.scrub
+	if log := m.Store.Log(); index < log.FirstIndex() || index > log.LastIndex() {
+		m.Store.Suspect(index)
 		s.startSoon()
 		return
 	}
-	s.addSuspects(r.storage.segmentWith(index))
+	s.addSuspects(segmentWith(m.Store.Log(), index))
+}
+
+// segmentWith returns the number of the sealed segment that holds an entry, or 0 if the entry is in the active segment.
+func segmentWith(log *segment.Log, index uint64) uint64 {
+	for _, info := range log.Sealed() {
+		if info.First <= index && index <= info.Last {
+			return info.Number
+		}
+	}
+	return 0
 }
 
 func (s *scrubber) addSuspects(segments ...uint64) {
@@ -343,19 +365,20 @@ func (s *scrubber) addSuspects(segments ...uint64) {
 }
 
 // check verifies the suspected segments.
-func (s *scrubber) check(r *Replica, _ Now) {
-	if s.checking || len(s.suspects) == 0 || r.rn == nil || r.pendingRepair != nil {
+func (s *scrubber) check(m *Maintainer, _ Now) {
+	if s.checking || len(s.suspects) == 0 || !m.Loop.State().InRaft || m.Loop.State().RepairPending {
 		return
 	}
 	numbers := slices.Sorted(maps.Keys(s.suspects))
 	clear(s.suspects)
 	s.checking = true
-	log, throttle := r.storage.log(), r.throttle(0, nil)
+	log := m.Store.Log()
+	throttle := m.throttle(0, nil)
 	var damaged []uint64
 	var why error
-	r.jobs = append(r.jobs, &Job{
-		Class: Reader, Bytes: fetch.PartBytes,
-		run: func() error {
+	m.Loop.Start(&disk.Job{
+		Class: disk.Reader, Bytes: fetch.PartBytes,
+		Work: func() error {
 			for _, n := range numbers {
 				if n == 0 { // the repair seals the active segment and then verifies it
 					damaged = append(damaged, n)
@@ -373,13 +396,13 @@ func (s *scrubber) check(r *Replica, _ Now) {
 			}
 			return nil
 		},
-		done: func(now Now, err error) {
+		Done: func(now Now, err error) {
 			s.checking = false
 			switch {
 			case err != nil:
 				s.startSoon()
 			case len(damaged) > 0:
-				r.scheduleRepair(now, damaged, why)
+				m.RepairLog(now, damaged, why)
 			default:
 				s.startSoon() // the unreadable message is in the archive, or was deleted
 			}
@@ -389,40 +412,23 @@ func (s *scrubber) check(r *Replica, _ Now) {
 
 var errUnreadable = errors.New("an entry of the newest log segment could not be read")
 
-// pendingRepair is a repair that waits until the damaged leader has transferred leadership.
-type pendingRepair struct {
-	since    time.Duration
-	segments []uint64
-	why      error
-}
-
-// scheduleRepair starts a repair of log segments. A leader first transfers leadership. If another repair is under way,
+// RepairLog starts a repair of log segments. If another repair is under way,
 // the segments are verified again after it.
-func (r *Replica) scheduleRepair(now Now, segments []uint64, why error) {
+func (m *Maintainer) RepairLog(now Now, segments []uint64, why error) {
 	switch {
-	case r.rn == nil || r.pendingRepair != nil:
-		r.scrub.addSuspects(segments...)
+	case !m.Loop.State().InRaft || m.Loop.State().RepairPending:
+		m.scrub.addSuspects(segments...)
 		return
-	case len(r.others()) == 0:
-		// The state already includes the effect of these entries, so a snapshot makes them unnecessary. The segments are then
-		// repaired as archive files, without the unreadable messages.
-		r.log.Error("the log of the only replica is damaged; it is replaced by a snapshot, and unreadable messages are reported when they are received", "error", why)
-		r.PurgeLog()
-		return
-	}
-	r.pendingRepair = &pendingRepair{since: now.Mono, segments: segments, why: why}
-	r.Transfer(now)
-	r.startPendingRepair(now)
-}
-
-// keptSnapshots is the number of snapshots that a store retains. The log can be truncated up to the oldest of them.
-const keptSnapshots = 2
-
-// startPendingRepair starts the pending repair once this replica no longer leads, or after transferTimeout.
-func (r *Replica) startPendingRepair(now Now) {
-	l := r.pendingRepair
-	if l == nil || r.leader == r.id && now.Mono-l.since < transferTimeout && len(r.others()) > 0 {
+	case !m.Loop.HasPeers():
+		// The state already includes the effect of these entries, so a snapshot makes them unnecessary. The segments
+		// are then repaired as archive files, without the unreadable messages.
+		m.Logger.Error("the log of the only replica is damaged; it is replaced by a snapshot, "+
+			"and unreadable messages are reported when they are received", "error", why)
+		m.PurgeLog()
 		return
 	}
-	r.enterRepair(l.why, &repair.Repair{Segments: l.segments})
+	m.Loop.RepairLog(now, segments, why)
 }
+
+// KeptSnapshots is the number of snapshots that a store retains. The log can be truncated up to the oldest of them.
+const KeptSnapshots = 2

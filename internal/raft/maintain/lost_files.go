@@ -1,12 +1,11 @@
-package set
+package maintain
 
 import (
-	"context"
 	"errors"
 	"sync/atomic"
 	"time"
 
-	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -24,7 +23,7 @@ const (
 type fileChecker struct {
 	next      time.Duration // when the next check is due; 0 before the first turn
 	running   bool
-	requested *fileCheck // for callers that wait; it starts after their call, so never while running is set
+	requested *FileCheck // for callers that wait; it starts after their call, so never while running is set
 
 	lost    int                   // files that the latest check has missed, except those that await the operator
 	known   map[string]store.Kind // the lost files that have been logged, and whose repair has been started
@@ -35,16 +34,16 @@ type fileChecker struct {
 	refs     bool
 }
 
-// fileCheck is one requested check. err is valid once done is closed.
-type fileCheck struct {
-	done chan struct{}
-	err  error
+// FileCheck is one requested check. Err is valid once Done is closed.
+type FileCheck struct {
+	Done chan struct{}
+	Err  error
 }
 
 // request returns a check that has not started yet. Concurrent callers share it.
-func (c *fileChecker) request() *fileCheck {
+func (c *fileChecker) request() *FileCheck {
 	if c.requested == nil {
-		c.requested = &fileCheck{done: make(chan struct{})}
+		c.requested = &FileCheck{Done: make(chan struct{})}
 	}
 	return c.requested
 }
@@ -53,53 +52,55 @@ func (c *fileChecker) request() *fileCheck {
 func (c *fileChecker) checkSoon() { c.request() }
 
 // mayRepairFiles reports whether the files are at rest. A repair of the log or a download replaces files itself.
-func (r *Replica) mayRepairFiles() bool {
-	return r.intact() && r.pendingRepair == nil
+func (m *Maintainer) mayRepairFiles() bool {
+	state := m.Loop.State()
+	return state.Intact() && !state.RepairPending
 }
 
 // step starts the repair job or the check that is due.
-func (c *fileChecker) step(r *Replica, now Now) {
+func (c *fileChecker) step(m *Maintainer, now Now) {
 	if c.next == 0 {
 		c.next = now.Mono + fileCheckPause
 	}
 	hasWork := len(c.segments) > 0 || c.refs
 	// A compaction would close a deleted segment, and with it the only way to read the segment.
-	if hasWork && r.mayRepairFiles() && r.snapshotter.halt() && !r.snapshotter.encoding {
-		c.startRepairJob(r)
+	if hasWork && m.mayRepairFiles() && m.snapshotter.halt() && !m.snapshotter.encoding {
+		c.startRepairJob(m)
 	}
-	due := now.Mono >= c.next && r.mayRepairFiles()
+	due := now.Mono >= c.next && m.mayRepairFiles()
 	if !c.running && (due || c.requested != nil) {
-		c.startCheck(r)
+		c.startCheck(m)
 	}
 }
 
-func (c *fileChecker) startCheck(r *Replica) {
-	check, st := c.request(), r.storage.store
+func (c *fileChecker) startCheck(m *Maintainer) {
+	check := c.request()
+	st := m.Store
 	c.requested = nil
 	c.running = true
 	var lost []store.Damage
-	r.jobs = append(r.jobs, &Job{
-		Class: Reader,
-		run: func() (err error) {
+	m.Loop.Start(&disk.Job{
+		Class: disk.Reader,
+		Work: func() (err error) {
 			lost, err = st.LostFiles()
 			return err
 		},
-		done: func(now Now, err error) {
+		Done: func(now Now, err error) {
 			c.running = false
 			c.next = now.Mono + fileCheckPause
 			if err == nil {
-				c.record(r, now, lost)
+				c.record(m, now, lost)
 			} else {
-				r.log.Warn("could not check that this replica's files exist; retrying later", "error", err)
+				m.Logger.Warn("could not check that this replica's files exist; retrying later", "error", err)
 			}
-			check.err = err
-			close(check.done)
+			check.Err = err
+			close(check.Done)
 		},
 	})
 }
 
 // record takes the result of a check, and starts the repairs.
-func (c *fileChecker) record(r *Replica, now Now, lost []store.Damage) {
+func (c *fileChecker) record(m *Maintainer, now Now, lost []store.Damage) {
 	c.lost = 0
 	for _, d := range lost {
 		if !d.AwaitingRestore {
@@ -107,7 +108,7 @@ func (c *fileChecker) record(r *Replica, now Now, lost []store.Damage) {
 			c.next = now.Mono + lostFilePause
 		}
 	}
-	if !r.mayRepairFiles() {
+	if !m.mayRepairFiles() {
 		return
 	}
 	retry := now.Mono >= c.retryAt
@@ -119,47 +120,49 @@ func (c *fileChecker) record(r *Replica, now Now, lost []store.Damage) {
 		before := c.known[d.File]
 		known[d.File] = d.Kind
 		if before == 0 {
-			r.scrub.logDamage(r, d)
+			m.scrub.logDamage(m, d)
 		}
 		if !d.AwaitingRestore {
-			c.repair(r, d, retry || before != d.Kind)
+			c.repair(m, d, retry || before != d.Kind)
 		}
 	}
 	c.known = known
 }
 
 // repair continues the repair of a lost file. start is false if that repair was started a short time ago.
-func (c *fileChecker) repair(r *Replica, d store.Damage, start bool) {
+func (c *fileChecker) repair(m *Maintainer, d store.Damage, start bool) {
 	switch {
 	case d.Kind == store.KindArchive:
-		r.scrub.enqueue(d) // if the queue is full, a later check finds the file again
+		m.scrub.enqueue(d) // if the queue is full, a later check finds the file again
 	case !start:
 	case d.Kind == store.KindLog:
 		c.segments = append(c.segments, d.Number)
 	case d.Kind == store.KindRefs:
-		c.refs = c.refs || r.scrub.refsFetches == 0
+		c.refs = c.refs || m.scrub.refsFetches == 0
 	default:
-		r.snapshotter.request(keptSnapshots)
+		m.snapshotter.request(KeptSnapshots)
 	}
 }
 
 // startRepairJob copies the lost log segments from their open files, and lists the references that were in lost index
 // files. It runs as the snapshotter's job, so that no snapshot replaces these files meanwhile.
-func (c *fileChecker) startRepairJob(r *Replica) {
-	s, st, segments := &r.snapshotter, r.storage.store, c.segments
+func (c *fileChecker) startRepairJob(m *Maintainer) {
+	s := &m.snapshotter
+	st := m.Store
+	segments := c.segments
 	s.running = true
 	s.stop = new(atomic.Bool)
-	throttle := r.throttle(r.cfg.MaintainRate, s.stop)
-	refs, hasRefs := r.machine.(References)
+	throttle := m.throttle(m.MaintainRate, s.stop)
+	refs, hasRefs := m.Machine.(References)
 	verifyRefs := c.refs && hasRefs
 	c.segments = nil
 	c.refs = false
 	var unreadable []uint64
 	var why, refsErr error
 	var lanes []laneDamage
-	r.jobs = append(r.jobs, &Job{
-		Class: Maintenance,
-		run: func() error {
+	m.Loop.Start(&disk.Job{
+		Class: disk.Maintenance,
+		Work: func() error {
 			for _, number := range segments {
 				err := st.RecreateSegment(number)
 				if store.IsDamage(err) {
@@ -176,56 +179,22 @@ func (c *fileChecker) startRepairJob(r *Replica) {
 			}
 			return nil
 		},
-		done: func(now Now, err error) {
+		Done: func(now Now, err error) {
 			s.running = false
 			s.request(1) // replaces a snapshot that step has stopped
 			c.checkSoon()
-			r.scrub.handleDamagedRefs(r, now, lanes)
+			m.scrub.handleDamagedRefs(m, now, lanes)
 			if len(unreadable) > 0 {
-				r.scheduleRepair(now, unreadable, why)
+				m.RepairLog(now, unreadable, why)
 			}
 			switch {
-			case errors.Is(err, errStop), errors.Is(refsErr, errStop):
-			case err != nil && !isResourceExhausted(err):
-				r.fail(err)
+			case errors.Is(err, disk.ErrStop), errors.Is(refsErr, disk.ErrStop):
+			case err != nil && !disk.IsResourceExhausted(err):
+				m.Loop.Fail(err)
 			case err != nil || refsErr != nil:
-				r.log.Error("a missing file could not be repaired; retrying later", "error", errors.Join(err, refsErr))
+				m.Logger.Error("a missing file could not be repaired; retrying later",
+					"error", errors.Join(err, refsErr))
 			}
 		},
 	})
-}
-
-// CheckFiles checks that the replica's files exist. If it returns nil, Status includes the result.
-func (h *Host) CheckFiles(ctx context.Context) error {
-	var check *fileCheck
-	if err := h.execAndWait(ctx, func(Now) { check = h.r.files.request() }); err != nil {
-		return err
-	}
-	if err := h.await(ctx, check.done); err != nil {
-		return err
-	}
-	return errors.Join(check.err, h.execAndWait(ctx, func(now Now) { h.publish(now, true) }))
-}
-
-func (h *Host) execAndWait(ctx context.Context, call func(Now)) error {
-	done := make(chan struct{})
-	queued := h.Exec(func(now Now) {
-		defer close(done)
-		call(now)
-	})
-	if !queued {
-		return api.ErrStopping
-	}
-	return h.await(ctx, done)
-}
-
-func (h *Host) await(ctx context.Context, done <-chan struct{}) error {
-	select {
-	case <-done:
-		return nil
-	case <-h.stopped:
-		return api.ErrStopping
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

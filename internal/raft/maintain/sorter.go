@@ -1,4 +1,4 @@
-package set
+package maintain
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/internal/raft/disk"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -58,7 +59,7 @@ type sorter struct {
 
 	grown     int           // bytes written to the log since grownAt; less than calmBytes
 	grownAt   time.Duration // when the log had last grown by calmBytes
-	inLog     bool          // the newest segment of the archive was sorted, so the backlog probably continues in the log
+	inLog     bool          // the archive's newest segment was sorted, so the backlog may continue in the log
 	sealedEnd uint64        // the entry after the segment that sealLog has sealed last
 }
 
@@ -72,7 +73,7 @@ type sortJob struct {
 // recordWrite records a write to the log.
 func (s *sorter) recordWrite(now Now, bytes int, took time.Duration) {
 	s.written += bytes
-	s.slowWrite = s.slowWrite || took > busyWrite
+	s.slowWrite = s.slowWrite || took > disk.BusyWrite
 	s.grown += bytes
 	if s.grown >= calmBytes {
 		s.grown = 0
@@ -81,12 +82,12 @@ func (s *sorter) recordWrite(now Now, bytes int, took time.Duration) {
 }
 
 // reportLoad tells the node's DiskLoad what this replica has done since the last tick.
-func (s *sorter) reportLoad(r *Replica, now Now) {
-	reads, readBytes := r.storage.store.ArchiveReads()
-	bytes := int64(s.written) + (reads-s.reads)*readCost + readBytes - s.readBytes
-	slow := s.slowWrite || r.writeDuration(now) > busyWrite
+func (s *sorter) reportLoad(m *Maintainer, now Now) {
+	reads, readBytes := m.Store.ArchiveReads()
+	bytes := int64(s.written) + (reads-s.reads)*disk.ReadCost + readBytes - s.readBytes
+	slow := s.slowWrite || m.Loop.Conditions(now).Writing > disk.BusyWrite
 	if bytes > 0 || slow {
-		r.cfg.DiskLoad.record(now.Mono, bytes, slow)
+		m.DiskLoad.Record(now.Mono, bytes, slow)
 	}
 	s.written = 0
 	s.slowWrite = false
@@ -95,69 +96,74 @@ func (s *sorter) reportLoad(r *Replica, now Now) {
 }
 
 // refresh updates what remains to be sorted. It does not access the disk.
-func (s *sorter) refresh(r *Replica, now Now) {
+func (s *sorter) refresh(m *Maintainer, now Now) {
 	s.refreshAt = now.Mono + unsortedRefresh
-	s.dueBy = max(s.dueBy, r.storage.snapshot.Time)
-	if r.applied == r.storage.snapshot.Index {
-		s.dueBy = max(s.dueBy, r.Time(now))
+	s.dueBy = max(s.dueBy, m.Loop.State().SnapshotTime)
+	if m.Loop.State().Applied == m.Loop.State().SnapshotIndex {
+		s.dueBy = max(s.dueBy, m.Loop.Conditions(now).ClusterTime)
 	}
-	s.stats.Unsorted, s.stats.Counted = r.storage.store.Unsorted(s.dueBy)
+	s.stats.Unsorted, s.stats.Counted = m.Store.Unsorted(s.dueBy)
 }
 
-func (s *sorter) tick(r *Replica, now Now) {
-	s.reportLoad(r, now)
-	c, load := &r.snapshotter, r.cfg.DiskLoad
+func (s *sorter) tick(m *Maintainer, now Now) {
+	s.reportLoad(m, now)
+	c := &m.snapshotter
+	load := m.DiskLoad
 	if !c.running && now.Mono >= s.refreshAt { // a running compaction has segments that it is about to count
-		s.refresh(r, now)
+		s.refresh(m, now)
 	}
 	switch {
 	case s.job != nil:
-		s.steer(r, now)
+		s.steer(m, now)
 	case s.stats.Unsorted == 0 && !s.inLog:
-	case c.running || c.encoding || now.Mono < s.retryAt || !r.maySort(now) || c.due(r, now) || load.busy(now.Mono):
+	case c.running || c.encoding || now.Mono < s.retryAt || !m.maySort(now) || c.due(m, now) || load.Busy(now.Mono):
 	case s.stats.Unsorted == 0:
 		if now.Mono-s.grownAt >= calmFor {
-			s.sealLog(r)
+			s.sealLog(m)
 		}
-	case load.takeTurn(now.Mono, r.set):
-		s.start(r)
+	case load.TakeTurn(now.Mono, m.Set):
+		s.start(m)
 	}
 }
 
 // maySort reports whether the replica has nothing more important to do with its files, and has the space and the
 // memory. Sorting drops deleted messages, which a backup still needs.
-func (r *Replica) maySort(now Now) bool {
-	if user, ok := r.machine.(MemoryUser); ok {
-		if pressure, _ := user.ReportedPressure(); pressure.Has(MemoryFull) {
-			return false
-		}
+func (m *Maintainer) maySort(now Now) bool {
+	conditions := m.Loop.Conditions(now)
+	if conditions.MemoryFull {
+		return false
 	}
-	healthy := r.mayRepairFiles() && r.completeness().Complete() && r.scrub.retired == 0 && !r.lagging(now)
-	return healthy && r.space() == SpaceOK && !r.pins.HasBackup() && r.eraser.running == nil
+	healthy := m.mayRepairFiles() && m.Completeness().Complete() && m.scrub.retired == 0 && !conditions.Lagging
+	return healthy && m.Loop.State().hasSpace() && !m.Pins.HasBackup() && m.eraser.running == nil
 }
 
 // steer updates the signals of the running job. A snapshot that is only due by time or size waits for one file, or
 // frequent snapshots would prevent all sorting.
-func (s *sorter) steer(r *Replica, now Now) {
-	c, load := &r.snapshotter, r.cfg.DiskLoad
-	due := c.due(r, now)
-	urgent := due && (c.requested > 0 || buffersFull(r.machine))
-	s.job.busy.Store(load.busy(now.Mono))
+func (s *sorter) steer(m *Maintainer, now Now) {
+	c := &m.snapshotter
+	load := m.DiskLoad
+	due := c.due(m, now)
+	urgent := due && (c.requested > 0 || buffersFull(m.Machine))
+	s.job.busy.Store(load.Busy(now.Mono))
 	s.job.yield.Store(due)
-	if urgent || !r.maySort(now) || !load.takeTurn(now.Mono, r.set) {
+	if urgent || !m.maySort(now) || !load.TakeTurn(now.Mono, m.Set) {
 		s.job.cancel.Store(true)
 	}
 }
 
 // start starts a job that sorts some segments, and then checks that no message is missing, as a compaction does.
-func (s *sorter) start(r *Replica) {
-	c, job := &r.snapshotter, new(sortJob)
+func (s *sorter) start(m *Maintainer) {
+	c := &m.snapshotter
+	job := new(sortJob)
 	s.job = job
 	c.running = true
 	c.stop = new(atomic.Bool)
-	pace := job.pace(r, c.stop)
-	st, machine, index := r.storage.store, r.machine, r.storage.snapshot.Index
-	scan, dueBy := r.completer.newRangeScan(), s.dueBy
+	pace := job.pace(m, c.stop)
+	st := m.Store
+	machine := m.Machine
+	index := m.Loop.State().SnapshotIndex
+	scan := m.completer.newRangeScan()
+	dueBy := s.dueBy
 	var report store.SortReport
 	sortAndCheck := func(live store.Live) (err error) {
 		live = interruptibleLive{live, &job.cancel}
@@ -167,27 +173,28 @@ func (s *sorter) start(r *Replica) {
 		}
 		return cmp.Or(scan.ended(st.MissingAfterChanges(live, pace.Throttle, scan.add)), err)
 	}
-	r.jobs = append(r.jobs, &Job{
-		Class: Maintenance,
-		run: func() error {
+	m.Loop.Start(&disk.Job{
+		Class: disk.Maintenance,
+		Work: func() error {
 			if !pace.Begin(st.NextUnsorted(dueBy)) { // loading a large snapshot is expensive
 				return nil
 			}
 			return withLiveOf(st, machine, index, sortAndCheck)
 		},
-		done: func(now Now, err error) {
+		Done: func(now Now, err error) {
 			c.running = false
-			r.completer.recordRange(scan)
-			s.finished(r, now, report, err)
+			m.completer.recordRange(scan)
+			s.finished(m, now, report, err)
 		},
 	})
 }
 
 // pace returns the functions with which the store follows the job's signals. They run on the job's goroutine.
-func (j *sortJob) pace(r *Replica, stop *atomic.Bool) store.SortPace {
-	pause, room := r.pause, r.cfg.Room
+func (j *sortJob) pace(m *Maintainer, stop *atomic.Bool) store.SortPace {
+	pause := m.Pause
+	room := m.Room
 	return store.SortPace{
-		Throttle: r.throttle(r.cfg.MaintainRate, stop),
+		Throttle: m.throttle(m.MaintainRate, stop),
 		Begin: func(size int64) bool {
 			interrupted := j.busy.Load() || j.yield.Load() || j.cancel.Load()
 			return !interrupted && (room == nil || room() >= sortRoom*uint64(size))
@@ -201,21 +208,21 @@ func (j *sortJob) pace(r *Replica, stop *atomic.Bool) store.SortPace {
 					break
 				}
 			}
-			return errStop
+			return disk.ErrStop
 		},
 	}
 }
 
 // finished handles the result of a job. Sorting is optional, so a lack of space only postpones it.
-func (s *sorter) finished(r *Replica, now Now, report store.SortReport, err error) {
+func (s *sorter) finished(m *Maintainer, now Now, report store.SortReport, err error) {
 	s.job = nil
-	r.cfg.DiskLoad.endTurn(r.set)
+	m.DiskLoad.EndTurn(m.Set)
 	s.stats.Sorted += report.Bytes
-	s.refresh(r, now)
-	if report.End == r.storage.log().FirstIndex() && report.End > s.sealedEnd {
+	s.refresh(m, now)
+	if report.End == m.Store.Log().FirstIndex() && report.End > s.sealedEnd {
 		s.inLog = true
 	}
-	if err == nil || errors.Is(err, errStop) {
+	if err == nil || errors.Is(err, disk.ErrStop) {
 		if report.Bytes == 0 {
 			s.retryAt = now.Mono + sortRetry
 		}
@@ -224,26 +231,27 @@ func (s *sorter) finished(r *Replica, now Now, report store.SortReport, err erro
 	s.retryAt = now.Mono + failedSortRetry
 	missing := errors.Is(err, store.ErrNoSnapshot) || errors.Is(err, fs.ErrNotExist)
 	switch {
-	case isResourceExhausted(err):
+	case disk.IsResourceExhausted(err):
 	case missing || store.IsDamage(err) || errors.As(err, new(*msgindex.PartialError)):
-		r.log.Warn("damaged data was found while a backlog was sorted; the files will be checked", "error", err)
-		r.scrub.startSoon()
+		m.Logger.Warn("damaged data was found while a backlog was sorted; the files will be checked", "error", err)
+		m.scrub.startSoon()
 	default:
-		r.fail(err)
+		m.Loop.Fail(err)
 	}
 }
 
 // sealLog moves the end of a backlog into the archive, where it can be sorted. Without new entries it would stay in the
 // active segment for ever, and in the sealed segments until two more snapshots are due.
-func (s *sorter) sealLog(r *Replica) {
+func (s *sorter) sealLog(m *Maintainer) {
 	s.inLog = false
-	st, end := r.storage.store, uint64(0)
+	st := m.Store
+	end := uint64(0)
 	seal := func() error {
 		end = st.Log().LastIndex() + 1
 		return st.SealLog()
 	}
-	r.onDisk(seal, func(Now) {
+	m.onDisk(seal, func(Now) {
 		s.sealedEnd = end
-		r.snapshotter.request(keptSnapshots)
+		m.snapshotter.request(KeptSnapshots)
 	})
 }

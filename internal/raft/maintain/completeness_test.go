@@ -1,0 +1,100 @@
+package maintain
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/store"
+)
+
+func TestSnapshotScansFullyOnlyIfThereAreDoubts(t *testing.T) {
+	for name, row := range map[string]struct {
+		prepare func(r *replica)
+		scans   bool
+	}{
+		"complete":           {func(*replica) {}, false},
+		"absent messages":    {func(r *replica) { r.m.completer.absent = store.RefSet{} }, true},
+		"damaged references": {func(r *replica) { r.m.completer.partial = true }, true},
+		"absent messages and full buffers": {func(r *replica) {
+			r.m.completer.absent = store.RefSet{}
+			r.buffersFull = true
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := withManyFiles(t)
+			row.prepare(r)
+			before := r.m.Store.CheckedRefs()
+			r.send(1)
+			if !r.buffersFull {
+				r.m.RequestSnapshots(1)
+			}
+			r.work()
+			require.Equal(t, r.state.Applied, r.state.SnapshotIndex)
+			require.Equal(t, row.scans, r.m.Store.CheckedRefs()-before >= uint64(len(r.live)))
+		})
+	}
+}
+
+func TestScanIsRepeatedIfAFetchHasOutdatedIt(t *testing.T) {
+	r := withManyFiles(t)
+	require.NoError(t, r.disk.RemoveExternally(r.segments()[0]))
+	c := &r.m.completer
+	scan := c.newScan(r.m)
+	require.NoError(t, scan.run(r.m.Store, r.live, func(int) error { return nil }))
+	require.NotEmpty(t, scan.missing)
+	c.addAbsent(r.m, slices.Clone(scan.missing))
+	c.record(r.m, scan)
+	r.work()
+	require.True(t, r.m.Completeness().Complete())
+}
+
+func TestDailyScanOfAnIdleReplicaFindsADeletedFile(t *testing.T) {
+	r := withManyFiles(t)
+	require.NoError(t, r.disk.RemoveExternally(r.segments()[0]))
+	require.Equal(t, r.now.Mono+dailyScanPause, r.m.completer.daily.at)
+	r.m.completer.daily.at = r.now.Mono + time.Minute
+	r.m.files.next = r.now.Mono + time.Hour // the check of the files would be first
+	r.elapse(time.Minute - time.Second)
+	require.True(t, r.m.Completeness().Complete())
+	r.elapse(time.Second)
+	require.NotZero(t, r.m.Completeness().Missing)
+}
+
+func TestReplicaThatAlwaysNeedsASnapshotStillScansDaily(t *testing.T) {
+	r := withManyFiles(t)
+	before := r.m.Store.CheckedRefs()
+	r.m.completer.daily.at = r.now.Mono
+	var order string
+	for turns := 0; r.m.completer.daily.at != 0; turns++ {
+		require.Less(t, turns, 100, "the scan does not end")
+		r.m.RequestSnapshots(1)
+		snapshots := r.snapshots
+		jobs := r.step()
+		require.Len(t, jobs, 1)
+		if r.snapshots > snapshots {
+			order += "snapshot "
+		} else {
+			order += "scan "
+		}
+		require.True(t, r.m.Completeness().Complete())
+		r.run(jobs)
+	}
+	require.Regexp(t, "^(scan snapshot )+scan $", order)
+	require.EqualValues(t, len(r.live), r.m.Store.CheckedRefs()-before, "each part resumes where the last has ended")
+}
+
+func TestDailyScanYieldsToASnapshotThatBecomesDue(t *testing.T) {
+	r := withManyFiles(t)
+	r.m.completer.daily.at = r.now.Mono
+	scan := r.step()
+	r.m.RequestSnapshots(1)
+	require.Empty(t, r.step())
+	r.run(scan)
+	require.NotZero(t, r.m.completer.daily.from)
+	r.work()
+	require.Zero(t, r.m.snapshotter.requested)
+	require.Equal(t, r.now.Mono+dailyScanPause, r.m.completer.daily.at, "the scan has ended")
+}
