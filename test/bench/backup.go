@@ -72,7 +72,7 @@ func (c *cluster) kill() {
 func (c *cluster) createBackup(place string) (string, error) {
 	begin := time.Now()
 	var stderr strings.Builder
-	cmd := exec.Command(c.bin, "backup", "create", place, "--admin", "http://"+c.nodes[1].admin,
+	cmd := exec.Command(c.bin, "backup", "create", place, "--admin", "http://"+c.nodes[len(c.nodes)/2].admin,
 		"--secret-file", c.secretFile())
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

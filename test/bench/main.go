@@ -46,6 +46,8 @@ type options struct {
 	period time.Duration
 	chart  string
 
+	bulk bulkOptions
+
 	awsSender string                          // for availability; set only in its own network namespace
 	home      func(node int) testcluster.Home // nil: the nodes listen on the loopback interface
 
@@ -58,6 +60,7 @@ var subjects = map[string]func(o *options) error{
 	"pairs": pairs, "members": members, "spread": spread, "backup": backup, "memory": memoryLimit,
 	"idle": idle, "queues": manyQueues, "availability": availability, "disk": slowDisk, "endurance": endurance,
 	"flashsale": flashSale, "payments": payments, "recharge": recharge, "push": push, "replay": replay, "window": window,
+	"bulk": bulk,
 }
 
 func main() {
@@ -76,7 +79,7 @@ func run(args []string) error {
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&o.bin, "bin", "", "the cmq binary; default: it is built")
 	f.StringVar(&o.old, "old", "", "a revision or binary to compare with; default for pairs: where the branch left main")
-	f.IntVar(&o.nodes, "nodes", goalQueuesNodes, "for queues and push, nodes of the cluster")
+	f.IntVar(&o.nodes, "nodes", goalQueuesNodes, "for queues, push and bulk, nodes of the cluster")
 	f.IntVar(&o.messages, "messages", 1_000_000, "messages")
 	f.IntVar(&o.size, "size", 1024, "bytes of a message")
 	f.IntVar(&o.faults, "faults", 3, "for availability, the faults of each kind; 0 measures only the repair")
@@ -94,6 +97,14 @@ func run(args []string) error {
 	f.DurationVar(&o.idleFor, "idle", 35*time.Second, "for disk, the time without writes that ends the quiet period")
 	f.DurationVar(&o.period, "period", 5*time.Minute, "for endurance, the time between faults, and the topic's history")
 	f.StringVar(&o.chart, "chart", "", "for endurance, the SVG file to write")
+	f.StringVar(&o.bulk.rows, "rows", "", "for bulk, the rows, such as send,move; default: all")
+	f.StringVar(&o.bulk.interfaces, "interfaces", "", "for bulk, some of sdk,command,aws,console; default: all")
+	f.StringVar(&o.bulk.sizes, "sizes", "100,204800", "for bulk, the bytes of a message")
+	f.StringVar(&o.bulk.counts, "counts", "1000,1000000", "for bulk, the numbers of messages")
+	f.StringVar(&o.bulk.roundTrips, "round-trips", "0s,20ms", "for bulk, the round trips between client and cluster")
+	f.Int64Var(&o.bulk.maxMiB, "max-mib", 1024, "for bulk, the limit on the bodies of a cell, which reduces its count")
+	f.DurationVar(&o.bulk.cellLimit, "cell-limit", 10*time.Second, "for bulk, the time after which a cell is stopped")
+	f.StringVar(&o.bulk.out, "out", "", "for bulk, a Markdown file to which the table is written too")
 	f.IntVar(&o.rate, "rate", 20_000,
 		"messages a second: for spread, of a set; for endurance, of the four queues in the last 40 % of each tenth")
 	f.IntVar(&o.seconds, "seconds", 20, "length of the measurement")

@@ -156,6 +156,12 @@ var benchmarks = []soakTest{
 		needs: needs{disk: benchDisk(14), quiet: true}, limit: 15 * time.Minute, steps: goRun("./test/bench push -pushes 500000"),
 	},
 	{
+		name:  "bulk-bench",
+		shows: "the rate, log entries and round trips of each kind of bulk work through each interface",
+		needs: needs{disk: benchDisk(26), quiet: true}, limit: 4 * time.Hour,
+		steps: goRun("./test/bench bulk -limit 4h"),
+	},
+	{
 		name: "job-bench", shows: "a redrive of every second of a million dead letters costs the same at its end, and delays no other queue",
 		needs: quiet, limit: 15 * time.Minute,
 		steps: []step{goTest{

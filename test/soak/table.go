@@ -51,12 +51,20 @@ var releaseTable = []group{
 			name:  "payments",
 			shows: "orders from SQLite and PostgreSQL reach 100 merchants among kills and freezes, with one webhook-id",
 			needs: needs{programs: []program{{name: "pg_config", debian: "postgresql libpq-dev"}}},
-			// It waits for freezes and retries, and has no goal for speed. The next two rows use virtual time.
+			// It waits for freezes and retries, and has no goal for speed. The rows sim and random use virtual time.
 			minutes: 3, waits: true,
 			defaults: []string{"CMQ_EXAMPLE_POSTGRES=1"},
 			steps: []step{goTest{
 				packages: []string{"./test/examples"}, tag: "integration", tests: []string{"TestPayments"},
 			}},
+		},
+		{
+			name:  "bulk",
+			shows: "each kind of bulk work runs through each interface; prints log entries and round trips",
+			needs: needs{disk: benchDisk(11)},
+			// It mostly waits for its round trips. Only bulk-bench has useful rates.
+			minutes: 3, waits: true,
+			steps: goRun("./test/bench bulk -nodes 1 -counts 1000 -max-mib 4 -round-trips 20ms -cell-limit 500ms"),
 		},
 		{
 			name: "sim", shows: "simulated clusters and pairs of sites keep all guarantees through faults, with new seeds",
