@@ -15,7 +15,6 @@ import (
 type Ineffective struct {
 	Name, Flag string // as in Setting
 	Cause      Phrase
-	Reset      string // the value of the flag that removes it
 
 	// Tolerated is set if Tencent's clients send the value without being asked, so that the APIs must accept it.
 	Tolerated bool
@@ -23,13 +22,38 @@ type Ineffective struct {
 	Stored bool
 }
 
-// Refusal returns the error for a request that would add the value.
+// Refusal returns the error for a request that would add the value. It names no flag, because clients of the APIs
+// and the console get it too.
 func (v *Ineffective) Refusal() *Error {
 	if v.Stored {
-		return ErrUnsupported("the stored %s would lose its effect, because %s; remove it in the same change: --%s=%s",
-			v.Name, v.Cause, v.Flag, v.Reset)
+		return ErrUnsupported("the stored %s would lose its effect, because %s; remove it in the same change",
+			v.Name, v.Cause)
 	}
-	return ErrUnsupported("%s (--%s) would have no effect, because %s", v.Name, v.Flag, v.Cause)
+	return ErrUnsupported("%s would have no effect, because %s", v.Name, v.Cause)
+}
+
+// Reset returns the value of the flag that removes the setting.
+func (v *Ineffective) Reset() string { return resetValues[v.Name] }
+
+// resetValues has the result of Reset by the name of the setting, unless it is empty.
+var resetValues = map[string]string{
+	"bindingKey":                 "''",
+	"rateLimit":                  "0",
+	"concurrency":                "0",
+	"pacing":                     "adaptive",
+	"ordered":                    "false",
+	"notifyStrategy":             "exponential",
+	"deadLetterQueueName":        "''",
+	"awaitedDeadLetterQueueName": "''",
+	"pushSecret":                 "''",
+	"ca":                         "''",
+	"notifyContentFormat":        "simplified",
+	"maxRetryDelaySeconds":       "0s",
+	"maxDedupIds":                "0",
+	"dedupIdOptional":            "false",
+	"maxGroups":                  "0",
+	"firstQueryInterval":         "5s",
+	"maxQueryCount":              "15",
 }
 
 var (
@@ -58,15 +82,15 @@ var (
 // ineffectiveList collects the results of the rules.
 type ineffectiveList []Ineffective
 
-func (l *ineffectiveList) addIf(applies bool, name, reset string, cause Phrase) {
+func (l *ineffectiveList) addIf(applies bool, name string, cause Phrase) {
 	if applies {
-		*l = append(*l, Ineffective{Name: name, Cause: cause, Reset: reset})
+		*l = append(*l, Ineffective{Name: name, Cause: cause})
 	}
 }
 
-func (l *ineffectiveList) tolerateIf(applies bool, name, reset string, cause Phrase) {
+func (l *ineffectiveList) tolerateIf(applies bool, name string, cause Phrase) {
 	if applies {
-		*l = append(*l, Ineffective{Name: name, Cause: cause, Reset: reset, Tolerated: true})
+		*l = append(*l, Ineffective{Name: name, Cause: cause, Tolerated: true})
 	}
 }
 
@@ -87,27 +111,27 @@ func (l ineffectiveList) withFlags(table func() SettingTable) []Ineffective {
 func (s *Subscription) Ineffective(filter FilterType) []Ineffective {
 	var l ineffectiveList
 	p, toQueue, toURL := &s.Push, s.Protocol == ProtocolQueue, s.Protocol.SupportsAgents()
-	l.addIf(filter == FilterTags && len(s.Keys) > 0, "bindingKey", "''", causeByTags)
+	l.addIf(filter == FilterTags && len(s.Keys) > 0, "bindingKey", causeByTags)
 	// Without a key, the published error ErrBindingKey applies.
-	l.addIf(filter == FilterKeys && len(s.Tags) > 0 && len(s.Keys) > 0, "filterTag", "", causeByKeys)
+	l.addIf(filter == FilterKeys && len(s.Tags) > 0 && len(s.Keys) > 0, "filterTag", causeByKeys)
 
-	l.addIf(toQueue && p.Rate > 0, "rateLimit", "0", causeSpeed)
-	l.addIf(toQueue && p.Concurrency > 0, "concurrency", "0", causeSpeed)
-	l.addIf(toQueue && p.FixedPacing, "pacing", "adaptive", causeSpeed)
-	l.addIf(toQueue && p.Ordered, "ordered", "false", causeOrder)
-	l.tolerateIf(toQueue && s.Strategy == BackoffRetry, "notifyStrategy", "exponential", causeRetry)
-	l.addIf(s.deliversToQueue(p.DeadLetterName), "deadLetterQueueName", "''", causeOwnDLQ)
-	l.addIf(s.deliversToQueue(p.AwaitedDeadLetter), "awaitedDeadLetterQueueName", "''", causeOwnDLQ)
+	l.addIf(toQueue && p.Rate > 0, "rateLimit", causeSpeed)
+	l.addIf(toQueue && p.Concurrency > 0, "concurrency", causeSpeed)
+	l.addIf(toQueue && p.FixedPacing, "pacing", causeSpeed)
+	l.addIf(toQueue && p.Ordered, "ordered", causeOrder)
+	l.tolerateIf(toQueue && s.Strategy == BackoffRetry, "notifyStrategy", causeRetry)
+	l.addIf(s.deliversToQueue(p.DeadLetterName), "deadLetterQueueName", causeOwnDLQ)
+	l.addIf(s.deliversToQueue(p.AwaitedDeadLetter), "awaitedDeadLetterQueueName", causeOwnDLQ)
 
-	l.addIf(!toQueue && s.InOrder() && p.Concurrency > 1, "concurrency", "0", causeSerial)
-	l.addIf(!toURL && p.Secret != "", "pushSecret", "''", causeNoURL)
+	l.addIf(!toQueue && s.InOrder() && p.Concurrency > 1, "concurrency", causeSerial)
+	l.addIf(!toURL && p.Secret != "", "pushSecret", causeNoURL)
 	scheme, _, _ := splitURL(s.Endpoint)
-	l.addIf(p.CA != "" && (!toURL || strings.EqualFold(scheme, "http")), "ca", "''", causeNoTLS)
+	l.addIf(p.CA != "" && (!toURL || strings.EqualFold(scheme, "http")), "ca", causeNoTLS)
 
 	const format = "notifyContentFormat"
-	l.addIf(!toURL && s.Format == FormatCloudEvents, format, "simplified", causePlainBody)
-	l.tolerateIf(!toURL && s.Format == FormatJSON, format, "simplified", causePlainBody)
-	l.tolerateIf(s.Protocol == ProtocolFunction && s.Format == FormatJSON, format, "simplified", causeFunction)
+	l.addIf(!toURL && s.Format == FormatCloudEvents, format, causePlainBody)
+	l.tolerateIf(!toURL && s.Format == FormatJSON, format, causePlainBody)
+	l.tolerateIf(s.Protocol == ProtocolFunction && s.Format == FormatJSON, format, causeFunction)
 	return l.withFlags(s.table)
 }
 
@@ -143,8 +167,8 @@ func (s *SubscriptionSettings) Ineffective(old *Subscription, filter FilterType)
 	list, had := ineffectiveList(changed.Ineffective(filter)), stored.Ineffective(filter)
 	if changed.Protocol == ProtocolQueue { // neither of these requests is stored
 		keepsSNS := stored.Format.OfSNS() && changed.Format == FormatSimplified
-		list.tolerateIf(keepsSNS, "notifyContentFormat", "", causeSNSFormat)
-		list.addIf(changed.Format.OfSNS() && s.QueueDelay != nil && !*s.QueueDelay, "queueDelay", "", causeSNSDelay)
+		list.tolerateIf(keepsSNS, "notifyContentFormat", causeSNSFormat)
+		list.addIf(changed.Format.OfSNS() && s.QueueDelay != nil && !*s.QueueDelay, "queueDelay", causeSNSDelay)
 	}
 	if len(list) == 0 {
 		return nil
@@ -163,13 +187,13 @@ func (s *SubscriptionSettings) Ineffective(old *Subscription, filter FilterType)
 // Ineffective returns the queue's values without effect. Most of them tune a feature that is off.
 func (a *QueueAttributes) Ineffective() []Ineffective {
 	var l ineffectiveList
-	l.addIf(a.Backoff.MaxDelay > 0 && a.Backoff.Delay == 0, "maxRetryDelaySeconds", "0s", causeNoRetryDelay)
-	l.addIf(a.Dedup.MaxIDs > 0 && a.Dedup.Window == 0, "maxDedupIds", "0", causeNoDedupWindow)
-	l.addIf(a.DedupIDOptional && !a.Groups.FIFO, "dedupIdOptional", "false", causeNotFIFO)
-	l.addIf(a.Groups.MaxGroups > 0 && a.MaxInFlight == 1 && !a.Groups.FIFO, "maxGroups", "0", causeOneOrder)
+	l.addIf(a.Backoff.MaxDelay > 0 && a.Backoff.Delay == 0, "maxRetryDelaySeconds", causeNoRetryDelay)
+	l.addIf(a.Dedup.MaxIDs > 0 && a.Dedup.Window == 0, "maxDedupIds", causeNoDedupWindow)
+	l.addIf(a.DedupIDOptional && !a.Groups.FIFO, "dedupIdOptional", causeNotFIFO)
+	l.addIf(a.Groups.MaxGroups > 0 && a.MaxInFlight == 1 && !a.Groups.FIFO, "maxGroups", causeOneOrder)
 	if t, usual := a.Transaction, DefaultQueueAttributes().Transaction; !t.On {
-		l.tolerateIf(t.FirstQueryInterval != usual.FirstQueryInterval, "firstQueryInterval", "5s", causeNoTransactions)
-		l.tolerateIf(t.MaxQueryCount != usual.MaxQueryCount, "maxQueryCount", "15", causeNoTransactions)
+		l.tolerateIf(t.FirstQueryInterval != usual.FirstQueryInterval, "firstQueryInterval", causeNoTransactions)
+		l.tolerateIf(t.MaxQueryCount != usual.MaxQueryCount, "maxQueryCount", causeNoTransactions)
 	}
 	return l.withFlags(a.Table)
 }

@@ -56,7 +56,8 @@ func reportError(a *app.App, err error) {
 		return
 	}
 	problem, do := a.CommandLine().Explain(err)
-	fmt.Fprintln(a.Stderr, "cmq: "+strings.ReplaceAll(advice.MaskPasswords(advice.Join(problem, do)), "\n", "\n     "))
+	text := advice.Join(a.CommandLine().ForPeople(err, problem), do)
+	fmt.Fprintln(a.Stderr, "cmq: "+strings.ReplaceAll(advice.MaskPasswords(text), "\n", "\n     "))
 	if a.Output != "json" {
 		return
 	}

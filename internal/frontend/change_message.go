@@ -34,7 +34,7 @@ const (
 var (
 	errSharedMessages = api.ErrDenied("the queue or topic belongs to another account, and only that account can do this")
 	errPrepared       = api.ErrUnsupported("the message is prepared, and its producer has not committed it; commit it with: cmq queue decide, " +
-		"or delete it with --force (force in the API), which rolls it back")
+		"or delete it forcibly (force in the API), which rolls it back")
 )
 
 // ChangeMessage finds a message by its id and changes it. It returns the state in which it has found the message. The errors are those of
@@ -274,7 +274,8 @@ func (b *Backend) findMessage(
 		text, _ := m.At.MarshalText()
 		positions = append(positions, string(text))
 	}
-	return none, api.ErrUnsupported("several messages have this id; choose one with --position (position in the API): %s", strings.Join(positions, ", "))
+	return none, api.ErrUnsupported("several messages have this id; choose one (position in the API): %s",
+		strings.Join(positions, ", "))
 }
 
 // search peeks at one shard after another until it has at least look.Max messages.

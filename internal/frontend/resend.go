@@ -46,7 +46,7 @@ type Resent struct {
 var (
 	errNoSuchMessage = api.ErrUnsupported("the queue has no message with this id; the dead letter may have been resent, redriven or deleted")
 	errNotDeadLetter = api.ErrUnsupported("the message is not a dead letter, so it has no source to be sent to")
-	errNotReady      = api.ErrUnsupported("the dead letter is in flight, because a consumer or another resend has it; wait until it is ready, or keep it with --keep (keepOriginal in the API)")
+	errNotReady      = api.ErrUnsupported("the dead letter is in flight, because a consumer or another resend has it; wait until it is ready, or keep it (keepOriginal in the API)")
 	errJobRunning    = api.ErrUnsupported("a running job may move or delete this dead letter; wait until the job has ended, or pause it")
 	errNoAttribute   = api.ErrUnsupported("removeAttributes names an attribute that the dead letter does not have")
 	errPushWraps     = api.ErrUnsupported("the envelope cannot be removed, because the subscription pushes every message in one; turn on its raw message delivery")
@@ -196,7 +196,7 @@ func (b *Backend) findDeadLetter(ctx context.Context, t Target, r *Resend) (*api
 		return nil, details.At, missing
 	case len(sources) > 1:
 		return nil, details.At, api.ErrUnsupported("dead letters of several sources have this id: %s"+
-			"; choose one source with --from (originalQueueId in the API)", strings.Join(sources, ", "))
+			"; choose one source (originalQueueId in the API)", strings.Join(sources, ", "))
 	case details.State == api.StateLocked && !r.Keep:
 		return nil, details.At, errNotReady
 	}

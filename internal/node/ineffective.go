@@ -21,7 +21,7 @@ func ineffectiveSettings(table *meta.Table) (out adminapi.IneffectiveSettings) {
 			if len(out.First) < maxIneffective {
 				place.Flag = v.Flag
 				place.Cause = v.Cause.Text
-				place.Reset = v.Reset
+				place.Reset = v.Reset()
 				out.First = append(out.First, place)
 			}
 		}

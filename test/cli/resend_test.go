@@ -189,10 +189,10 @@ func TestDeadLetterOfASubscriptionIsResentWhateverTheQueuesSizeLimit(t *testing.
 
 func TestDelayBeyondTheAgeLimitOfAFIFOQueueIsRefused(t *testing.T) {
 	r := newDeadLetterRig(t)
-	r.fails("queue create book --fifo --dead-letter failed --max-ttl 5m --delay 5m", "not less than maxTimeToLive")
+	r.fails("queue create book --fifo --dead-letter failed --max-ttl 5m --delay 5m", "not less than --max-ttl")
 	r.run("queue create book --fifo --dead-letter failed --max-ttl 5m")
-	r.fails("queue set book --delay 10m", "not less than maxTimeToLive")
-	r.fails("send book x --delay 5m", "not less than maxTimeToLive")
+	r.fails("queue set book --delay 10m", "not less than --max-ttl")
+	r.fails("send book x --delay 5m", "not less than --max-ttl")
 	r.run("send book x --delay 299s")
 	r.run("queue set left --dead-letter failed --max-ttl 5m")
 	r.run("send left x --delay 1h") // its age counts from the end of the delay

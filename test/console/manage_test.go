@@ -16,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/api/sentence"
 )
 
 // TestQueueLifecycle creates, uses and deletes a queue, with typical input mistakes along the way.
@@ -29,9 +30,9 @@ func TestQueueLifecycle(t *testing.T) {
 		"name":           {[]string{"name", "1<b>"}, "name can have up to 80 letters"},
 		"range":          {[]string{"name", "q", "visibilityTimeout", "13h"}, "“Visibility timeout” cannot be “13h”. From 1s to 12h."},
 		"no number":      {[]string{"name", "q", "maxMsgSize", "<i>"}, "cannot be “&lt;i&gt;”"},
-		"rewind":         {[]string{"name", "q", "msgRetentionSeconds", "1h", "rewindSeconds", "2h"}, api.ErrRewindRetention.Text},
+		"rewind":         {[]string{"name", "q", "msgRetentionSeconds", "1h", "rewindSeconds", "2h"}, "longer than the retention"},
 		"no dead letter": {[]string{"name", "q", "deadLetter", "dead"}, "Enter a dead-letter queue, and either"},
-		"none there":     {[]string{"name", "q", "deadLetter", "dead", "receives", "3"}, api.ErrDeadLetterNotExist.Text},
+		"none there":     {[]string{"name", "q", "deadLetter", "dead", "receives", "3"}, "no such dead-letter queue"},
 	} {
 		status, page := s.post("new-queue", row.fields...)
 		require.Contains(t, []int{400, 409}, status, name)
@@ -44,7 +45,7 @@ func TestQueueLifecycle(t *testing.T) {
 	require.Contains(t, page, "Queue created.")
 	status, page := s.post("new-queue", "name", "orders")
 	require.Equal(t, 409, status)
-	require.Contains(t, page, api.ErrQueueExists.Text)
+	require.Contains(t, page, sentence.In(api.ErrQueueExists.Text))
 
 	page = s.confirm("", "queue/orders/settings", "visibilityTimeout", "3m", "deadLetter", "")
 	require.Contains(t, page, "Settings saved.")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/sentence"
 )
 
 // TestPagesForOperators checks that these pages require an operator's key, even from a user with all permissions in an account, and
@@ -132,7 +133,9 @@ func TestTopicLifecycle(t *testing.T) {
 		require.NotEmpty(t, s.postRefused("topic/orders"+row[0], row[1:]...))
 	}
 	for name, value := range map[string]string{"notifyStrategy": "x", "rateLimit": "-1", "pushSecret": "short", "ca": "x", "agent": "a b"} {
-		require.Contains(t, s.postRefused("topic/orders/subscribe", "subscription", "s", "protocol", "queue", "endpoint", "paid", name, value), "cannot be")
+		require.Regexp(t, "cannot be|“Signing secret” is not valid",
+			s.postRefused("topic/orders/subscribe", "subscription", "s", "protocol", "queue", "endpoint", "paid",
+				name, value))
 	}
 	_, page = s.post("topic/orders/subscribe", "subscription", "to-paid", "protocol", "queue", "endpoint", "paid", "tags", "paid, express")
 	require.Contains(t, page, "<code>express</code>")
@@ -157,7 +160,7 @@ func TestTopicLifecycle(t *testing.T) {
 	require.Contains(t, page, "The queue exists. No test message")
 	status, page = s.post("topic/orders/delete", "confirm", "orders")
 	require.Equal(t, 409, status)
-	require.Contains(t, page, api.ErrTopicInUse.Text)
+	require.Contains(t, page, sentence.In(api.ErrTopicInUse.Text))
 	page = s.confirm("", "topic/orders", "do", "unsubscribe", "subscription", "to-paid")
 	require.Contains(t, page, "This topic has no subscriptions yet.")
 	_, page = s.post("topic/orders/delete", "confirm", "orders")

@@ -17,7 +17,7 @@ type catalog struct {
 	texts map[string]string
 
 	terms       map[string]string // empty for English
-	serverTexts map[string]string // by format; empty for English
+	serverTexts map[string]string // by format; for English, only those that a page words differently
 	formats     []string          // see matchableFormats
 }
 
@@ -26,7 +26,6 @@ var languages = sync.OnceValue(func() []*catalog { return []*catalog{readCatalog
 
 func readCatalog(code string) *catalog {
 	w := &catalog{Code: code, terms: readTranslations("terms", code), serverTexts: readTranslations("server", code)}
-	w.formats = matchableFormats(w.serverTexts)
 	text, err := catalogFiles.ReadFile("words/" + code + ".json")
 	if err == nil {
 		err = json.Unmarshal(text, &w.texts)
@@ -34,6 +33,8 @@ func readCatalog(code string) *catalog {
 	if err != nil {
 		panic("BUG: " + err.Error()) // the file is embedded in the binary
 	}
+	w.adaptServerTexts()
+	w.formats = matchableFormats(w.serverTexts)
 	return w
 }
 

@@ -25,7 +25,7 @@ func formatPosition(pkg, function string) int {
 	switch function {
 	case "api.entry":
 		return 3
-	case "adminapi.Errorf":
+	case "adminapi.Errorf", "adminapi.Warn":
 		return 1
 	case "api.Phrasef", "api.Fixed", "api.Errorf", "api.ErrSite", "api.ErrDenied", "api.ErrUnsupported",
 		"api.ErrAttributes", "api.ErrFilterPolicy", "api.ErrFilterPolicyLimit", "api.ErrRelocation",
@@ -51,6 +51,11 @@ func TestEveryErrorHasATranslation(t *testing.T) {
 			at := formatPosition(file.Name.Name, types.ExprString(call.Fun))
 			if at < 0 {
 				continue
+			}
+			if types.ExprString(call.Fun) == "adminapi.Warn" { // a warning travels as a plain text
+				if inner, ok := call.Args[at].(*ast.CallExpr); ok {
+					call, at = inner, 0
+				}
 			}
 			if format := formatText(file, call.Args[at]); word.MatchString(format) {
 				checked++
@@ -90,7 +95,7 @@ func TestErrorsAreTranslatedWithoutParsing(t *testing.T) {
 	}
 	const slowDisk = "a disk write has been running for %s and has not finished"
 	for want, err := range map[string]error{
-		"同名队列已存在":                  api.ErrQueueExists,
+		"用户不存在":                    api.ErrUserNotExist,
 		"缺少参数 no message":          api.ErrParameterMissing("no message"),
 		"用户 5m 已停用":                api.Errorf("user %s is disabled", "5m"),
 		"用户 {1}; %s 已停用":           api.Errorf("user %s is disabled", "{1}; %s"),

@@ -166,6 +166,9 @@ func (f *form) check(name string, ok bool) {
 			shown = f.v.catalog.localDuration(shown)
 		}
 		f.err = f.v.localizedError("bad.setting", item.Label, oneLine(shown, 40), item.Hint)
+		if item.Secret || item.withoutSecrets(item.Value) != item.Value { // shown is not what the user has typed
+			f.err = f.v.localizedError("bad.secretSetting", item.Label, item.Hint)
+		}
 	}
 }
 

@@ -19,6 +19,14 @@ const maxTranslatedBytes, maxTranslatedParts = 2000, 16
 // separators end the parts of a composed text. The values are their translations; a full stop belongs to its sentence.
 var separators = map[string]string{": ": "：", "; ": "；", ". ": ""}
 
+// separator translates one of separators. It returns any other text unchanged.
+func (w *catalog) separator(text string) string {
+	if translation, ok := separators[text]; ok && !w.isEnglish() {
+		return translation
+	}
+	return text
+}
+
 // matchableFormats returns the keys that have verbs, with the most specific first.
 func matchableFormats(entries map[string]string) []string {
 	byLength := func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) }
@@ -29,7 +37,7 @@ func matchableFormats(entries map[string]string) []string {
 
 // translate translates a plain text of the server: as a whole if possible, and otherwise part by part.
 func (w *catalog) translate(text string) string {
-	if len(w.serverTexts) == 0 || len(text) > maxTranslatedBytes {
+	if len(text) > maxTranslatedBytes {
 		return text
 	}
 	var cuts []int
@@ -46,7 +54,7 @@ func (w *catalog) translate(text string) string {
 	}
 	for _, cut := range slices.Backward(cuts) {
 		if first, ok := w.translateWhole(strings.TrimRight(text[:cut+1], ":;")); ok {
-			return first + separators[text[cut:cut+2]] + w.translate(text[cut+2:])
+			return first + strings.TrimPrefix(w.separator(text[cut:cut+2]), ".") + w.translate(text[cut+2:])
 		}
 	}
 	return text[:cuts[0]+2] + w.translate(text[cuts[0]+2:])

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/sentence"
 )
 
 // The other packages of the server write errors, advice and findings in English. words/server-LANGUAGE.json translates them for
@@ -29,10 +30,10 @@ func readTranslations(kind, code string) (entries map[string]string) {
 
 // phrase translates a phrase by its format. Names and other values stay as they are.
 func (w *catalog) phrase(p api.Phrase) string {
-	if len(w.serverTexts) == 0 || p.Format == "" {
+	if p.Format == "" {
 		return p.Text
 	}
-	if p.Format == api.DurationFormat {
+	if p.Format == api.DurationFormat && !w.isEnglish() {
 		if d, err := time.ParseDuration(p.Text); err == nil && d > 0 {
 			return w.formatDuration(d)
 		}
@@ -42,16 +43,20 @@ func (w *catalog) phrase(p api.Phrase) string {
 	}
 	var replacements []string
 	for i, arg := range p.Args {
-		replacements = append(replacements, fmt.Sprintf("{%d}", i+1), w.phrase(arg), fmt.Sprintf("{-%d}", i+1), "")
+		text := w.phrase(arg)
+		if i == 0 && isAboutParameter(p.Format) {
+			text = w.label(arg.Text)
+		}
+		replacements = append(replacements, fmt.Sprintf("{%d}", i+1), text, fmt.Sprintf("{-%d}", i+1), "")
 	}
-	return strings.NewReplacer(replacements...).Replace(cmp.Or(w.serverTexts[p.Format], numberVerbs(p.Format)))
+	return strings.NewReplacer(replacements...).Replace(cmp.Or(w.serverTexts[p.Format], w.numberVerbs(p.Format)))
 }
 
 // numberVerbs stands in for the translation of a format that has none, such as "%s: %s".
-func numberVerbs(format string) (numbered string) {
+func (w *catalog) numberVerbs(format string) (numbered string) {
 	for n := 1; ; n++ {
 		literal, verb, rest := api.CutVerb(format)
-		numbered += cmp.Or(separators[literal], strings.ReplaceAll(literal, "%%", "%"))
+		numbered += cmp.Or(w.separator(strings.ReplaceAll(literal, "%%", "%")), literal)
 		if verb == "" {
 			return numbered
 		}
@@ -66,7 +71,11 @@ func (v *pageRequest) errorText(err error) string {
 	}
 	p := api.PhraseOf(err)
 	if p.Format == "" { // see plain_texts.go
-		return v.catalog.translate(p.Text)
+		p = api.Fixed(p.Text)
 	}
-	return strings.TrimPrefix(v.catalog.phrase(p), api.ErrPermission.Text+": ") // it means nothing outside CMQ's API
+	text := v.catalog.phrase(p)
+	if remedy := v.remedy(err); remedy != "" {
+		text += v.catalog.separator("; ") + remedy
+	}
+	return strings.TrimPrefix(text, sentence.In(api.ErrPermission.Text)+": ") // the details say the same
 }

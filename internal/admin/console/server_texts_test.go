@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/observe/alarm"
 )
 
@@ -99,7 +100,7 @@ func TestTranslateServerTexts(t *testing.T) {
 		nested: nested,
 	} {
 		assert.Equal(t, want, zh.translate(text))
-		assert.Equal(t, text, en.translate(text))
+		assert.Equal(t, sentence.In(text), en.translate(text))
 	}
 }
 

@@ -84,12 +84,12 @@ func (v *pageRequest) decide(q *queueHead) error {
 			return err
 		}
 		if err != nil {
-			failed = append(failed, fmt.Sprintf("%s, …: %v", batch[0].ID, err))
+			failed = append(failed, fmt.Sprintf("%s, …: %s", batch[0].ID, v.errorText(err)))
 			break
 		}
 		for i, refusal := range reply.Errors {
 			if refusal != nil && !refusal.RepeatsDecision(commit) {
-				failed = append(failed, fmt.Sprintf("%s: %s", batch[i].ID, refusal.Text))
+				failed = append(failed, fmt.Sprintf("%s: %s", batch[i].ID, v.errorText(refusal)))
 			} else {
 				done++
 			}

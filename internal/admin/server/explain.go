@@ -53,7 +53,7 @@ func (h *accessHandlers) explainAccess(ctx context.Context, q *adminapi.ExplainR
 		Reason: d.Reason(), Policy: d.Policy, Statement: d.Statement, Text: d.Text,
 	}
 	if d.Unmet != "" && q.From == "" && strings.HasSuffix(d.Unmet, "qcs:ip") {
-		answer.Reason += "; give the client's IP address with --from"
+		answer.Reason += "; give the client's IP address"
 	}
 	shared := table.Share(u.Account, on.Kind&policy.Queue == 0, on.Name)
 	if shared != nil && !shared.IsOffer() && answer.Allowed && !policy.ShareAllows(shared, action) {

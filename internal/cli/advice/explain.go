@@ -172,10 +172,10 @@ func (c *Command) advise(e *client.Error) (problem, do string) {
 	}
 	r := findAdvice(e)
 	if r == nil {
-		return "", ""
+		return "", ineffectiveAdvice(e)
 	}
 	_, details, more := strings.Cut(e.Message, ": ")
-	problem, do = r.problem, c.adviceReplacer().Replace(r.advice)
+	problem, do = r.wording(), c.adviceReplacer().Replace(r.advice)
 	if strings.Contains(do, " create ") && api.HasFIFOSuffix(do) { // the advice ends with the name of a queue or topic to create
 		do += " --fifo"
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/connection"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -141,7 +142,7 @@ func (a *App) throttleNotice() func(error) {
 	var once sync.Once
 	return func(err error) {
 		if reason, _ := advice.ServiceErrorOf(err); client.RetryAfter(err) >= time.Second {
-			once.Do(func() { fmt.Fprintf(a.Stderr, "cmq: %s; waiting to retry\n", reason.Message) })
+			once.Do(func() { fmt.Fprintf(a.Stderr, "cmq: %s; waiting to retry\n", sentence.In(reason.Message)) })
 		}
 	}
 }

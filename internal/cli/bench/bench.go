@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/base/httpclient"
 	"github.com/opencmq/cmq/internal/cli/bench/load"
 	"github.com/opencmq/cmq/internal/cli/connection"
@@ -180,7 +181,7 @@ func (b *benchmark) dropQueues(names []string) {
 	defer cancel()
 	for _, name := range names {
 		if err := b.manager.DeleteQueue(ctx, name); err != nil {
-			fmt.Fprintf(b.progress, "cmq: queue %s could not be deleted: %v\n", name, err)
+			fmt.Fprintf(b.progress, "cmq: queue %s could not be deleted: %v\n", name, sentence.Of(err))
 		}
 	}
 }

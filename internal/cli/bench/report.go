@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/cli/bench/load"
 )
 
@@ -92,7 +93,7 @@ func (r *Result) Rows() [][]string {
 		add("CPU of the servers", fmt.Sprintf("%.1f µs/message (%s)", r.ServerCPU, strings.Join(parts, ", ")))
 	}
 	for _, text := range slices.Sorted(maps.Keys(r.Errors)) {
-		add("errors", strconv.Itoa(r.Errors[text])+" × "+text)
+		add("errors", strconv.Itoa(r.Errors[text])+" × "+sentence.In(text))
 	}
 	return rows
 }

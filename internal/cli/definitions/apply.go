@@ -11,6 +11,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/output"
@@ -49,7 +50,7 @@ func (p *Plan) Print(ctx context.Context) error {
 			view.Messages, view.MessagesUnknown = s.messages, s.uncounted
 			err = output.JSONLine(p.config.Stdout, view)
 		} else if s.blocker != "" {
-			_, err = fmt.Fprintf(p.config.Stdout, "%s\n  cannot be done: %s\n", s.preview(), indentContinuation(s.blocker))
+			_, err = fmt.Fprintf(p.config.Stdout, "%s\n  cannot be done: %s\n", s.preview(), s.plainBlocker())
 		} else {
 			_, err = fmt.Fprintln(p.config.Stdout, s.preview())
 		}
@@ -195,6 +196,9 @@ func runSteps(ctx context.Context, c *client.Client, steps []*planStep) []error 
 	return errs
 }
 
+// plainBlocker returns the step's blocker for people.
+func (s *planStep) plainBlocker() string { return indentContinuation(sentence.In(s.blocker)) }
+
 // reportStepDone prints a step that has succeeded.
 func (p *Plan) reportStepDone(s *planStep) error {
 	if p.config.JSON {
@@ -223,7 +227,8 @@ func (p *Plan) refusalText(s *planStep, reason error) string {
 // reportRefusedStep prints why the service refused a step.
 func (p *Plan) reportRefusedStep(s *planStep, reason error) error {
 	text := p.refusalText(s, reason)
-	fmt.Fprintf(p.config.Stderr, "cmq: %s%s: %s\n", positionPrefix(s.def), s.subject(), strings.ReplaceAll(text, "\n", "\n     "))
+	plain := strings.ReplaceAll(sentence.In(text), "\n", "\n     ")
+	fmt.Fprintf(p.config.Stderr, "cmq: %s%s: %s\n", positionPrefix(s.def), s.subject(), plain)
 	if p.config.JSON {
 		return output.JSONLine(p.config.Stdout, s.view(false, text))
 	}

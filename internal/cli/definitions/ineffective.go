@@ -19,7 +19,7 @@ func (d *definition) ineffectiveLines(values []api.Ineffective) string {
 	for _, v := range values {
 		remedy := "delete the line " + d.lines[v.Flag]
 		if d.lines[v.Flag] == "" {
-			remedy = fmt.Sprintf("add the line %s: %s", v.Flag, v.Reset)
+			remedy = fmt.Sprintf("add the line %s: %s", v.Flag, v.Reset())
 		}
 		texts = append(texts, fmt.Sprintf("%s would have no effect, because %s (%s)", v.Flag, v.Cause, remedy))
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/output"
 )
@@ -108,8 +109,8 @@ func (s *sender) resume(ctx context.Context, q *client.Queue, in *Input, default
 	defer s.bookmark.file.Close()
 	s.bookmark.retryTimeout, s.bookmark.now = s.config.RetryTimeout, s.config.Now
 	s.bookmark.onRetry = func(err error) {
-		fmt.Fprintf(s.config.Stderr, "cmq: %s\n     retrying for up to %s\n", client.WithoutAdvice(err.Error()),
-			s.bookmark.retryTimeout)
+		fmt.Fprintf(s.config.Stderr, "cmq: %s\n     retrying for up to %s\n",
+			sentence.In(client.WithoutAdvice(err.Error())), s.bookmark.retryTimeout)
 	}
 	s.send = s.bookmark.send
 	done := s.bookmark.saved.Done

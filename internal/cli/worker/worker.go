@@ -22,6 +22,7 @@ import (
 	"unicode"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/base/shell"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
@@ -350,6 +351,11 @@ func (w *Worker) logMessage(m message, what string) {
 }
 
 func (w *Worker) logf(format string, args ...any) {
+	for i, arg := range args {
+		if err, ok := arg.(error); ok && errors.As(err, new(*client.Error)) {
+			args[i] = sentence.Of(err)
+		}
+	}
 	fmt.Fprintf(lockedWriter{&w.mu, w.config.Stderr}, "cmq: "+format+"\n", args...)
 }
 

@@ -31,7 +31,7 @@ func TestResponsesOfTestSubscription(t *testing.T) {
 	r.want(r.do("TestSubscription", "topicName=news", "subscriptionName=sub", "msgBody=x"), `{"code":0,"message":"","requestId":"1","taken":false,"reason":"status","status":302,"tookMilliseconds":3,"sent":"POST / HTTP/1.1\n\nx","advice":"Redirects are not followed."}`)
 }
 
-const keyInTopicOfTags = `{"code":4000,"message":"(11480)bindingKey (--key) would have no effect, because the topic ` +
+const keyInTopicOfTags = `{"code":4000,"message":"(11480)bindingKey would have no effect, because the topic ` +
 	`filters by tags; use a tag or a filter policy, or a topic that filters by keys","requestId":"1"}`
 
 // TestTopicClients replays whole requests of the published clients in their original order. Another implementation computed the

@@ -63,7 +63,8 @@ func beginSwitchover(ctx context.Context, c Cluster, r SwitchRequest) (*api.Swit
 		case r.IgnoreSettings:
 			check = warningCheck(check.Name, check.Problem)
 		case !check.Transient:
-			check.Problem += ". A switchover could lose messages or lower security. Correct the configuration, or add --ignore-settings"
+			check.Problem = fmt.Sprintf("%s. A switchover could lose messages or lower security. "+
+				"Correct the configuration, or add --ignore-settings", check.Problem)
 		}
 		p.Checks = append(p.Checks, check)
 	}

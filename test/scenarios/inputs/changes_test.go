@@ -107,7 +107,7 @@ func TestStoredValuesWithoutEffectStayAndAreListed(t *testing.T) {
 		r.check("topicName=t subscriptionName=s queueName=q", []request{
 			{setSubscription, "paused=1", ""},
 			{setSubscription, "bindingKey.1=a rateLimit=5 deadLetterQueueName=q endpoint=Q", ""},
-			{setSubscription, "rateLimit=6", "rateLimit (--rate) would have no effect"},
+			{setSubscription, "rateLimit=6", "rateLimit would have no effect"},
 			{setSubscription, "bindingKey.1= rateLimit=0 deadLetterQueueName=", ""},
 			{"SetQueueAttributes", "maxDedupIds=7", ""},
 			{"SetQueueAttributes", "maxDedupIds=8", "no deduplication window"},

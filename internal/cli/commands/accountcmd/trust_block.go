@@ -14,6 +14,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/output"
@@ -60,7 +61,8 @@ func trustBlock(a *app.App) *cobra.Command {
 		ctx, cancel := context.WithTimeout(cmd.Context(), auditSearchTimeout)
 		defer cancel()
 		if err := addFromAuditLog(ctx, o, &r); err != nil {
-			fmt.Fprintf(a.Stderr, "cmq: the block is in force, but the list may lack old keys: %v\n", err)
+			fmt.Fprintf(a.Stderr, "cmq: the block is in force, but the list may lack old keys: %v\n",
+				sentence.Of(err))
 		}
 		rows := [][]string{{"blocked", r.Subject}, {"issuer", cmp.Or(r.Issuer, "all")}, {"roles", blockedRoles(&r.Block)}}
 		for _, sub := range r.Subs {

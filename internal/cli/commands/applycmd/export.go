@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/definitions"
@@ -46,7 +47,7 @@ func Export(a *app.App) *cobra.Command {
 			case *intended:
 				return fmt.Errorf("the trust rules cannot be read: %w", err)
 			default: // a YAML comment, because docker run -t and kubectl exec -t mix standard error into the file
-				fmt.Fprintf(a.Stderr, "# trust rules are not exported: %v\n", err)
+				fmt.Fprintf(a.Stderr, "# trust rules are not exported: %v\n", sentence.Of(err))
 			}
 			if err := all.FetchShared(ctx, c); err != nil {
 				return err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -201,7 +202,7 @@ func (r *receiveOptions) runFollow(ctx context.Context, a *app.App, q *client.Qu
 			return err
 		default:
 			if !silent {
-				fmt.Fprintf(a.Stderr, "cmq: the receive failed, retrying: %v\n", err)
+				fmt.Fprintf(a.Stderr, "cmq: the receive failed, retrying: %v\n", sentence.Of(err))
 				silent = true
 			}
 			interrupt.Sleep(ctx, max(time.Second, client.RetryAfter(err)))

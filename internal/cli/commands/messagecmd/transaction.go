@@ -11,6 +11,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
@@ -136,7 +137,7 @@ func decide(ctx context.Context, a *app.App, q *client.Queue, state client.State
 	}
 	var rows [][]string
 	for _, id := range ids {
-		rows = append(rows, []string{id, result[id]})
+		rows = append(rows, []string{id, sentence.In(result[id])})
 	}
 	if shown := a.Show(result, nil, rows); shown != nil {
 		return shown
