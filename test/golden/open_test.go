@@ -110,6 +110,7 @@ func (v *visitor) visit() {
 	v.checkAnswers()
 	v.checkTasks()
 	v.checkSessions()
+	v.passRetryPauses()
 	v.checkLocks()
 	v.decide()
 	v.reveal()
@@ -186,6 +187,13 @@ func (v *visitor) checkSessions() {
 		require.NoError(v.t, err)
 		require.Equal(v.t, one.MsgID, id)
 	}
+}
+
+// passRetryPauses advances the clock until the retries of scene.failing are due. Otherwise the resume of their
+// subscription would hurry them, and an early attempt does not count.
+func (v *visitor) passRetryPauses() {
+	const longestPause = 16 * time.Second // after the fifth attempt
+	v.clock.goTo(v.clock.Now().Add(longestPause).UnixMilli() + margin)
 }
 
 // checkLocks uses the receipt handles of locked messages. It deletes some messages, releases some, and leaves the others locked.
@@ -275,10 +283,7 @@ func (v *visitor) take(name string, from place, got []delivery) {
 func (v *visitor) check(m *message, got *delivery) {
 	require.Equal(v.t, m.body(), got.body)
 	// A change of leader can lose the answer to a receive. The message then comes again when its lock ends, and that receive has counted.
-	lostReceive := got.receives == m.Receives+2 && v.sumOfTerms() > v.terms
-	// The visitor resumes each subscription. A retry that still waits then repeats the last attempt's number.
-	hurried := got.receives == m.Receives && m.Receives > 0 && m.Handle == "" && strings.Contains(m.Place, "/")
-	if !lostReceive && !hurried {
+	if lostReceive := got.receives == m.Receives+2 && v.sumOfTerms() > v.terms; !lostReceive {
 		require.Equal(v.t, m.Receives+1, got.receives, "%+v", m)
 	}
 	require.Equal(v.t, m.Tags, got.tags)
