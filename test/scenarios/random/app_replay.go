@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -18,15 +19,24 @@ type transcript struct {
 	mu      sync.Mutex
 	byGroup map[string][]string // "ID BODY"
 	bodies  map[string]bool
+	grewAt  time.Duration // when it got the newest of bodies
 }
 
-func (t *transcript) add(m *client.Message, body string) {
+func (t *transcript) add(m *client.Message, body string, now time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.bodies[body] {
 		t.bodies[body] = true
+		t.grewAt = now
 		t.byGroup[m.GroupID] = append(t.byGroup[m.GroupID], m.ID+" "+body)
 	}
+}
+
+// lastGrowth returns when the consumer last got a new message.
+func (t *transcript) lastGrowth() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.grewAt
 }
 
 // copyIfHas returns the messages so far, if they include the bodies.
@@ -46,11 +56,26 @@ func (a *app) transcribe(topic, name string, s client.Subscription) *transcript 
 	a.subscribe(topic, name, s)
 	a.consume(s.Endpoint, func(ctx context.Context, q *client.Queue, messages []client.Message) error {
 		for i := range messages {
-			t.add(&messages[i], a.unwrap(s.NotifyContentFormat, messages[i].Body))
+			t.add(&messages[i], a.unwrap(s.NotifyContentFormat, messages[i].Body), a.now())
 		}
 		return q.BatchDelete(ctx, handlesOf(messages))
 	})
 	return t
+}
+
+// stallLimit is how long a consumer that lacks messages may get no new one.
+const stallLimit = requestLimit + deliveryLimit
+
+// readGrowing is copyIfHas for a wait that has begun at the given time. If an incomplete transcript has stopped growing,
+// it reports a finding and ends the goroutine.
+func (a *app) readGrowing(t *transcript, bodies []string, began time.Duration) (map[string][]string, error) {
+	messages, err := t.copyIfHas(bodies)
+	since := max(began, t.lastGrowth())
+	if err != nil && a.overdue(since, stallLimit) {
+		a.expect(false, "a consumer of a backlog keeps getting messages", "none for", a.now()-since, err)
+		runtime.Goexit()
+	}
+	return messages, err
 }
 
 // replay lets a late subscriber start from the beginning of a topic that is in use, and moves the topic meanwhile. It must
@@ -94,10 +119,11 @@ func (a *app) replay() {
 	publish(10)
 	a.awaitDelivered(topic)
 	// The replay ends long before its consumer, which gets one message of each FIFO group for two requests.
-	limit := requestLimit + deliveryLimit + time.Duration(len(red))*20*time.Millisecond
+	limit := stallLimit + time.Duration(len(red))*20*time.Millisecond
+	began := a.now()
 	a.eventually("a late subscriber gets what an early one got", limit, func() error {
-		want, earlyErr := early.copyIfHas(red)
-		got, lateErr := late.copyIfHas(red)
+		want, earlyErr := a.readGrowing(early, red, began)
+		got, lateErr := a.readGrowing(late, red, began)
 		if err := errors.Join(earlyErr, lateErr); err != nil {
 			return err
 		}
