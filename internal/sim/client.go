@@ -38,6 +38,8 @@ type answer struct {
 	reply   *api.Reply
 	outcome check.Outcome
 	stamp   *replyStamp // of the reply; only in runs with two sites
+
+	topicTime int64 // see check.Op.TopicTime
 }
 
 // call is a request to a set that is in progress. It may take several attempts.
@@ -84,6 +86,7 @@ type attempt struct {
 	checked     bool          // checkNotLate has seen it
 	sentTo      int           // the node's incarnation when the request was sent
 	stamp       *replyStamp
+	topicTime   int64
 	readyShard  *readyShard   // set if the poll was seen waiting although a message was ready
 	held        []*replyStamp // the positions of its placement units when the reply began to wait for a mirror
 }
@@ -208,15 +211,15 @@ func (a *attempt) answered(reply *api.Reply) {
 	}
 	k.c.leaders[k.set] = a.node.id
 	if spread, ok := k.req.Call.(*api.Spread); ok && !k.localOnly && reply.Err == nil {
-		k.c.spreadRemote(a.node.site, spread, reply, 0, func() { k.settle(reply, nil, nil) })
+		k.c.spreadRemote(a.node.site, spread, reply, 0, func() { k.settle(reply, nil, nil, 0) })
 	} else if !k.maybeForward(reply) {
 		settled, err := k.search.Settle(reply)
-		k.settle(settled, err, a.stamp)
+		k.settle(settled, err, a.stamp, a.topicTime)
 	}
 }
 
 // settle ends the call with a reply that package search has interpreted, or with its error.
-func (k *call) settle(settled *api.Reply, err error, st *replyStamp) {
+func (k *call) settle(settled *api.Reply, err error, st *replyStamp, topicTime int64) {
 	switch {
 	case err != nil:
 		k.ambiguous = err
@@ -224,7 +227,7 @@ func (k *call) settle(settled *api.Reply, err error, st *replyStamp) {
 	case settled.Err != nil: // a request that the API rejects was not applied
 		k.end(answer{reply: settled, outcome: check.Fail, stamp: st})
 	default:
-		k.end(answer{reply: settled, outcome: check.OK, stamp: st})
+		k.end(answer{reply: settled, outcome: check.OK, stamp: st, topicTime: topicTime})
 	}
 }
 
@@ -381,6 +384,7 @@ func (a *attempt) result(p *replica, r *engine.Result, err error) {
 		p.node.w.oracle.checkReply(a, &r.Reply)
 		p.node.w.oracle.checkEmptyPoll(a, &r.Reply)
 		p.node.w.pair.observeReply(a, &r.Reply)
+		a.recordTopicTime()
 	}
 	switch {
 	case err == nil && a.call.onCommitPoint != nil && a.call.onCommitPoint(afterCommit):

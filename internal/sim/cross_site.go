@@ -131,7 +131,7 @@ func (k *call) nextTurn(a answer, reply *api.Reply, err error) {
 	switch {
 	case turn.Done:
 		reply, err = k.crossing.Outcome()
-		k.settle(reply, err, a.stamp)
+		k.settle(reply, err, a.stamp, a.topicTime)
 	case k.c.w.now >= k.deadline:
 		k.expire()
 	default:

@@ -28,7 +28,7 @@ func TestStandbyNeedsNoMoreSpaceThanTheActiveSite(t *testing.T) {
 			cfg := Config{Steps: 8000, Nodes: 1, Sites: true}
 			runScenario(t, cfg, tier.Size(1, 10), func(w *world, happened func()) bool {
 				w.knobs.fanOut = true
-				w.knobs.fanOutInStep = true
+				w.knobs.fanOutAwaitsLink = false
 				w.knobs.relocates = false
 				w.knobs.pageRanges = 0 // tiny pages make the seeds begin far apart
 				w.when(func() bool { return true }, func() {

@@ -50,10 +50,10 @@ type knobs struct {
 	operations bool // the two sites run the operations workload
 	secondSite int  // the site.number setting of the second site in that workload
 
-	fanOut        bool // see fan_out.go
-	fanOutInStep  bool // its queues have one site policy, and no fault or relocation separates them
-	backlogs      bool // see backlogs.go
-	releasesForks bool // a promoted unit stops keeping the messages of its fork point before the old site reports
+	fanOut           bool // see fan_out.go
+	fanOutAwaitsLink bool // its first publish waits for the mirrors, whose first seeds may begin one by one
+	backlogs         bool // see backlogs.go
+	releasesForks    bool // a promoted unit stops keeping the messages of its fork point before the old site reports
 
 	reportLacksRoom bool // see report_room.go
 }
@@ -118,6 +118,7 @@ func newKnobs(cfg Config) knobs {
 		k.topicBacklogs = true
 	}
 	k.fanOut = cfg.Sites && !k.operations && newStream(cfg.Seed, "fan-out").chance(20)
+	k.fanOutAwaitsLink = newStream(cfg.Seed, "fan-out awaits link").chance(70)
 	k.groups = !k.operations && newStream(cfg.Seed, "groups").chance(50)
 	if k.deletesMost {
 		k.snapshotBytes, k.segmentSize = min(k.snapshotBytes, 4<<10), min(k.segmentSize, 16<<10)
@@ -172,7 +173,7 @@ type queue struct {
 	ordered         bool   // it always delivers one message at a time
 	hasProducers    bool
 	fed             bool              // a subscription delivers to it
-	fedWithDedupIDs bool              // the topic of that subscription deduplicates
+	topicWindow     time.Duration     // the deduplication window of that topic; 0 if it has none
 	backlog         bool              // see backlogs.go
 	noConsumers     bool              // no client receives its messages before the final drain
 	job             uint64            // id of the newest job
@@ -305,8 +306,8 @@ func (q *queue) settings() *check.Settings {
 	s := &check.Settings{Retention: q.attrs.MsgRetention, Rewind: q.attrs.Rewind, Fed: q.fed, Ordered: q.ordered}
 	s.FIFO, s.MaxInFlightPerGroup = q.attrs.Groups.FIFO, q.attrs.Groups.MaxInFlight
 	s.DedupWindow, s.DedupPerGroup = q.attrs.Dedup.Window, q.attrs.Dedup.PerGroup
-	if q.fedWithDedupIDs {
-		s.DedupWindow, s.DedupAtTopic = api.TopicDedupWindow, true
+	if q.topicWindow > 0 {
+		s.DedupWindow = q.topicWindow
 	}
 	s.RetryDelay, s.MaxRetryDelay = q.attrs.Backoff.Delay, q.attrs.Backoff.MaxDelay
 	if q.push != nil {

@@ -77,6 +77,7 @@ func (p *sitePair) observeUnits(r *replica) {
 			l.degradedAt = p.w.now
 		}
 		*l.sides[s] = now
+		p.w.sharing.observeUnit(&was, &now)
 		if now.Role != was.Role || now.Position.FailoverEpoch != was.Position.FailoverEpoch {
 			p.w.trace.logf(p.w.now, "%s (%d) is %s at site %d, set %d, at %+v", q.name, q.shard, now.Role, s.id, r.set, now.Position)
 			p.observeRoleChange(l, s, was)

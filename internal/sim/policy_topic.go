@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -26,8 +28,12 @@ func (w *world) makePolicyTopic(add func(name string) *queue) {
 		{Name: "unconfirmed", Inactive: true}, {Name: "with attribute", RequiresHeaders: true}, {Name: "urgent", BodyContains: urgentField},
 	})
 	t.hasPolicies, t.fifo = true, s.chance(70)
+	hasLevel := w.knobs.level == api.NewestLevel && !w.cfg.Sites // from the first publish on
+	if !t.fifo || hasLevel {
+		t.dedupWindow = pick(s, []time.Duration{0, 300 * time.Millisecond, time.Second})
+	}
 	for _, sub := range t.subscriptions {
-		sub.to.fedWithDedupIDs = true
+		sub.to.topicWindow = cmp.Or(t.dedupWindow, api.TopicDedupWindow)
 	}
 }
 
@@ -83,14 +89,25 @@ func (a *actor) drawEvents(t *topic) (*api.Publish, *check.Op) {
 		publish.Bodies, publish.Attributes = append(publish.Bodies, []byte(body)), append(publish.Attributes, attributes.Pack())
 		op.Bodies, op.HasHeaders, op.Keys = append(op.Bodies, body), append(op.HasHeaders, e.hasAttribute), append(op.Keys, e.keys)
 	}
-	if !t.fifo && publish.HasDedupID() {
-		publish.DedupWindow = api.TopicDedupWindow
+	if t.fifo {
+		publish.DedupWindow = t.dedupWindow
+	} else if publish.HasDedupID() {
+		publish.DedupWindow = cmp.Or(t.dedupWindow, api.TopicDedupWindow)
 	}
 	if !t.fifo && publish.AllowUnmatched && a.w.sharedLevel() >= api.FeatureReportedUnmatched {
 		publish.ReportUnmatched = a.keyRNG.chance(50)
 		op.ReportUnmatched = publish.ReportUnmatched
 	}
 	return publish, op
+}
+
+// recordTopicTime notes the topic's time for the reply to a publish. It leaves out a reply that has waited for the
+// mirror, because a forced failover may undo the time that has passed since the publish.
+func (a *attempt) recordTopicTime() {
+	if a.req.Call.Kind() == api.KindPublish && a.held == nil {
+		b := a.machine.Broker()
+		a.topicTime = b.TimeOf(a.req.Shard, b.Time())
+	}
 }
 
 // isDedupShardOn reports whether the shard is the deduplication shard of a topic that the table has on this set.

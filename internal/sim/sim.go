@@ -100,7 +100,8 @@ type world struct {
 	history     check.History
 	queues      []*queue
 	topics      []*topic
-	fanOut      *topic // see fan_out.go; nil in most seeds
+	fanOut      *topic   // see fan_out.go; nil in most seeds
+	sharing     *sharing // nil without fanOut
 	movers      movers
 	jobRunners  jobRunners
 	faults      []*fault

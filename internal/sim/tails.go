@@ -270,6 +270,21 @@ func (p *sitePair) removeTails() {
 	excuseUndoneReceipts(h, gone)
 	for _, t := range p.w.topics {
 		p.markSubscriptionsUnknown(t)
+		p.recordFailovers(t, tails)
+	}
+}
+
+// recordFailovers adds the forced failovers of a topic to the history.
+func (p *sitePair) recordFailovers(t *topic, tails []*replyStamp) {
+	l := p.historyOf(t.asQueue)
+	for epoch, f := range l.forks {
+		failover := check.Failover{Topic: t.asQueue.name, From: f.at, To: f.at}
+		for _, st := range tails {
+			if st.unit == l && st.site != f.site && st.position.FailoverEpoch < epoch {
+				failover.To = max(failover.To, st.at)
+			}
+		}
+		p.w.history.Failovers = append(p.w.history.Failovers, failover)
 	}
 }
 

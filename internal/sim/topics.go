@@ -21,6 +21,7 @@ type topic struct {
 	transient     *subscription // is added and removed during relocations, and matches nothing; nil while absent
 
 	hasPolicies, fifo bool           // see policy_topic.go
+	dedupWindow       time.Duration  // 0 means api.TopicDedupWindow, which outlasts the load
 	recent            []eventMessage // the last messages with deduplication ids
 }
 
@@ -193,6 +194,10 @@ func (a *actor) drawPublish(t *topic) (*api.Publish, *check.Op) {
 
 // publish publishes again and again.
 func (a *actor) publish(t *topic) {
+	if !a.w.sharing.mayPublish(t) {
+		a.afterThinkTime(func() { a.publish(t) })
+		return
+	}
 	publish, op := a.drawPublish(t)
 	ask := func(call api.Call, done func(answer)) { a.ask(call, time.Second, done) }
 	if !publish.Deduplicates() && a.usesTimedSession() {
@@ -206,6 +211,7 @@ func (a *actor) publish(t *topic) {
 		switch {
 		case ans.outcome == check.OK:
 			op.IDs, op.Sequences = ans.reply.IDs, ans.reply.Sequences
+			op.TopicTime = ans.topicTime
 			a.w.stats.hit("publishes")
 		case ans.reply != nil && ans.reply.Err == api.ErrNoSubscription:
 			op.Refused = check.NoSubscription

@@ -196,6 +196,7 @@ func (o engineLink) Send(_ api.LinkMode, batches []byte, done func([]byte, error
 		if !o.p.removed {
 			if err == nil {
 				o.p.recordFullMirrors(batches, acks)
+				n.w.sharing.observeAcks(o.p, batches, acks)
 			}
 			done(acks, err)
 			o.p.drive()
@@ -211,6 +212,7 @@ func (o engineLink) Send(_ api.LinkMode, batches []byte, done func([]byte, error
 	n.w.pair.logBatches(o.p, batches)
 	restored := n.site.restored != nil
 	n.w.oracle.checkReplicationLevel(o.p, batches)
+	n.w.sharing.observeRequest(o.p, batches)
 	callSite(n, func(at *node, reply func([]byte, error)) {
 		if restored {
 			n.w.pair.reportOverwrite(n.site, "a replication request")

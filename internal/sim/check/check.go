@@ -95,6 +95,7 @@ type checker struct {
 
 	fed           map[string]bool            // queues to which a subscription delivers
 	subscriptions map[string][]*subscription // by topic
+	topicClocks   map[string]topicClock      // by topic
 }
 
 // newChecker returns a checker that has indexed the history.

@@ -162,7 +162,8 @@ func TestEveryRuleHasTwoBadHistories(t *testing.T) {
 		seen[row.rule]++
 	}
 	for _, rule := range []string{"I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I9", "I10", "I11", "I12", "I14",
-		"I24", "T1", "T2", "T3", "T4", "S1", "R1", "R2", "P1", "P2", "D1", "D2", "D3", "D4", "D5", "G1", "G2", "G3", "G5", "B1", "U1", "U2"} {
+		"I24", "T1", "T2", "T3", "T4", "S1", "R1", "R2", "P1", "P2", "P3", "P4", "D1", "D2", "D3", "D4", "D5",
+		"G1", "G2", "G3", "G5", "B1", "U1", "U2"} {
 		if seen[rule] < 2 {
 			t.Errorf("%s has %d bad histories", rule, seen[rule])
 		}

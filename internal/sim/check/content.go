@@ -21,7 +21,7 @@ func (c *checker) checkIdentity(m *message) {
 		case s.op.mayBeRepeated():
 		case s.id == 0:
 			s.id = d.ID
-		case s.id != d.ID && s.op.Session && (c.uncertain(d.ID) || c.uncertain(s.id)):
+		case s.id != d.ID && c.sessionMayForget(s.op) && (c.uncertain(d.ID) || c.uncertain(s.id)):
 			continue // one of the two was transferred before a forced failover made the session forget it
 		case s.id != d.ID && s.op.Session:
 			c.violation("S1", "%s: receive %d got body %.16q under id %d, but it was stored with id %d", d.op.Queue, d.op.ID, d.Body, d.ID, s.id)
@@ -35,6 +35,12 @@ func (c *checker) checkIdentity(m *message) {
 			c.violation("I2", "%s: message %d was received before it was sent", d.op.Queue, d.ID)
 		}
 	}
+}
+
+// sessionMayForget reports whether the send is in a session that a forced failover may have made forget it. A Send may
+// be repeated at any later time, as a Resend. A Publish includes all its attempts.
+func (c *checker) sessionMayForget(send *Op) bool {
+	return send.Session && (send.publish == nil || c.spansFailover(send.publish))
 }
 
 func (q *queue) deadLettersTo(deadLetter string) bool {

@@ -115,7 +115,7 @@ func (c *checker) checkDeduplication() {
 				}
 			}
 			for _, s := range of.sends {
-				if s.op.Outcome == OK && s.id == m.id && q.forgotten(m, longest, s.op.Call) {
+				if s.op.Outcome == OK && s.id == m.id && c.forgotten(m, longest, s.op) {
 					c.violation("U2", "%s: send %d was treated as a duplicate of message %d, stored by %v, after a clear or after the window of %v",
 						q.name, s.op.ID, m.id, m.storedBy, longest)
 				}
@@ -124,11 +124,21 @@ func (c *checker) checkDeduplication() {
 	}
 }
 
+// forgotten reports whether the deduplication id of a message must have been forgotten before the call of a send.
+func (c *checker) forgotten(m *dedupMessage, window time.Duration, send *Op) bool {
+	if send.publish == nil {
+		return c.queue(send.Queue).forgotten(m, window, send.Call)
+	}
+	// Neither a Clear nor the clock of the queue affects the topic. Each reply with the id follows the message.
+	now, known := c.topicClocks[send.publish.Queue].before(send.Call)
+	return known && slices.ContainsFunc(m.of.sends, func(s *sentBody) bool {
+		stored := s.op.publish.TopicTime
+		return s.op.Outcome == OK && s.id == m.id && stored != 0 && now-stored >= window.Milliseconds()
+	})
+}
+
 // forgotten reports whether the queue must have forgotten the deduplication id of a message before the time t.
 func (q *queue) forgotten(m *dedupMessage, window, t time.Duration) bool {
-	if slices.ContainsFunc(q.settings, func(op *Op) bool { return op.Settings.DedupAtTopic }) {
-		return false // neither a Clear nor the clock of the queue affects the topic
-	}
 	if slices.ContainsFunc(q.clears, func(op *Op) bool { return op.Call > m.storedBy && op.Return < t }) {
 		return true
 	}

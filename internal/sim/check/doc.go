@@ -71,6 +71,7 @@
 //	P1 a publish that matches a subscription is not rejected
 //	P2 a publish that matches no subscription is rejected, unless it allows unmatched messages
 //	P3 a message of a FIFO topic has one sequence number, which is above those of the messages that were acknowledged before it
+//	P4 a publish that reports unmatched messages gives the id 0 to exactly those
 //
 // Deliveries to endpoints (push.go):
 //

@@ -31,6 +31,7 @@ func (h *History) Write(w io.Writer) error {
 	for _, op := range h.Ops {
 		invocation := *op
 		invocation.IDs, invocation.Messages, invocation.Done, invocation.Counts, invocation.Refused, invocation.AnswerReceived = nil, nil, nil, nil, "", 0
+		invocation.TopicTime = 0
 		events = append(events, event{Type: typeInvoke, At: op.Call, Op: &invocation})
 		if op.Outcome != Info {
 			events = append(events, event{Type: string(op.Outcome), At: op.Return, Op: op})

@@ -125,6 +125,12 @@ type Op struct {
 
 	ReportUnmatched bool `json:"report_unmatched,omitempty"` // of a Publish: the IDs of unmatched messages are 0
 
+	// TopicTime is, for a Publish, the topic's cluster time (ms) at some moment between its effect and its return. No
+	// reply shows it, so it is 0 unless the simulator has recorded it.
+	TopicTime int64 `json:"topic_time,omitempty"`
+
+	publish *Op // set in a Send that the checker has derived from a Publish
+
 	Attempt        int           `json:"try,omitempty"`   // of a Deliver: the attempt number that the endpoint was given
 	RetryAfter     time.Duration `json:"after,omitempty"` // of a Deliver: the pause that the endpoint asked for
 	AnswerReceived time.Duration `json:"heard,omitempty"` // of a Deliver: when the pushing node got the answer; 0 means never
@@ -179,22 +185,21 @@ type Decision struct {
 
 // Settings are the attributes of a queue that the rules depend on.
 type Settings struct {
-	Retention    time.Duration `json:"retention"`
-	Rewind       time.Duration `json:"rewind,omitempty"`
-	Fed          bool          `json:"fed,omitempty"`            // only a subscription delivers to it
-	Ordered      bool          `json:"ordered,omitempty"`        // it delivers one message at a time, and has no delays or rewinds
-	DeadLetter   string        `json:"dead_letter,omitempty"`    // name of the dead-letter queue
-	Moves        bool          `json:"moves,omitempty"`          // jobs may move messages to DeadLetter at any time
-	MaxReceives  int           `json:"max_receives,omitempty"`   // dead-letter policy 0
-	MaxAge       time.Duration `json:"max_age,omitempty"`        // dead-letter policy 1
-	DedupAtTopic bool          `json:"dedup_at_topic,omitempty"` // DedupWindow is that of the FIFO topic that delivers to it
-	Schedule     *Schedule     `json:"schedule,omitempty"`       // set if this is the shard of a push subscription
+	Retention   time.Duration `json:"retention"`
+	Rewind      time.Duration `json:"rewind,omitempty"`
+	Fed         bool          `json:"fed,omitempty"`          // only a subscription delivers to it
+	Ordered     bool          `json:"ordered,omitempty"`      // it delivers one message at a time, and has no delays or rewinds
+	DeadLetter  string        `json:"dead_letter,omitempty"`  // name of the dead-letter queue
+	Moves       bool          `json:"moves,omitempty"`        // jobs may move messages to DeadLetter at any time
+	MaxReceives int           `json:"max_receives,omitempty"` // dead-letter policy 0
+	MaxAge      time.Duration `json:"max_age,omitempty"`      // dead-letter policy 1
+	Schedule    *Schedule     `json:"schedule,omitempty"`     // set if this is the shard of a push subscription
 
 	FIFO                bool          `json:"fifo,omitempty"`
 	PassesOnInOrder     bool          `json:"passes_on_in_order,omitempty"` // its groups reach DeadLetter in order
 	GivesUpInOrder      bool          `json:"gives_up_in_order,omitempty"`  // so do consumers' dead letters
 	MaxInFlightPerGroup int           `json:"max_in_flight_per_group,omitempty"`
-	DedupWindow         time.Duration `json:"dedup_window,omitempty"`
+	DedupWindow         time.Duration `json:"dedup_window,omitempty"` // with Fed: that of the topic
 	DedupPerGroup       bool          `json:"dedup_per_group,omitempty"`
 	RetryDelay          time.Duration `json:"retry_delay,omitempty"`
 	MaxRetryDelay       time.Duration `json:"max_retry_delay,omitempty"` // must be set with RetryDelay
@@ -223,6 +228,12 @@ type Omission struct {
 	Call  time.Duration
 }
 
+// Failover is a forced failover of a topic. It lasts from the promotion to the old site's last reply for the topic.
+type Failover struct {
+	Topic    string
+	From, To time.Duration
+}
+
 // History holds the operations of a run in call order, and the jumps of cluster time.
 type History struct {
 	Ops   []*Op
@@ -233,6 +244,8 @@ type History struct {
 	// Uncertain holds the messages that were in transit between two queues when one of the queues had a forced failover. Such a
 	// message may be in both queues or in neither.
 	Uncertain map[api.MsgID]bool
+	// Failovers may make a topic forget a request of a session, and so store it again.
+	Failovers []Failover
 	// FailoverUndone, unless it is 0, is when a site may have taken over without the changes of an earlier failover.
 	// Its handles may then be lower than earlier ones, but must not repeat them.
 	FailoverUndone time.Duration

@@ -52,3 +52,15 @@ func (k *shardClock) after(t time.Duration) (ms int64, known bool) {
 	}
 	return k.byCall[i].time()
 }
+
+// topicClock holds the acknowledged publishes to one topic that have a TopicTime, in the order of their returns.
+type topicClock []*Op
+
+// before returns a cluster time that the topic had reached before the true time t.
+func (k topicClock) before(t time.Duration) (ms int64, known bool) {
+	i := sort.Search(len(k), func(i int) bool { return k[i].Return >= t })
+	if i == 0 {
+		return 0, false
+	}
+	return k[i-1].TopicTime, true
+}

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -67,13 +68,16 @@ func (s *subscription) matches(op *Op, i int) bool {
 	return len(s.Tags) == 0 || slices.ContainsFunc(s.Tags, func(tag string) bool { return slices.Contains(op.Tags, tag) })
 }
 
-// indexTopics finds the subscriptions and the queues to which they deliver.
+// indexTopics finds the subscriptions, the queues to which they deliver, and the topics' clocks.
 func (c *checker) indexTopics() {
 	c.fed, c.subscriptions = map[string]bool{}, map[string][]*subscription{}
+	c.topicClocks = map[string]topicClock{}
 	for _, op := range c.h.Ops {
 		switch {
 		case op.Kind == Set && op.Settings.Fed:
 			c.fed[op.Queue] = true
+		case op.Kind == Publish && op.Outcome == OK && op.TopicTime != 0:
+			c.topicClocks[op.Queue] = append(c.topicClocks[op.Queue], op)
 		case op.Kind == Subscribe && op.Outcome == OK:
 			c.subscriptions[op.Queue] = append(c.subscriptions[op.Queue], &subscription{Subscription: op.Subscription})
 		case op.Kind == Unsubscribe && op.Outcome != Fail:
@@ -84,6 +88,16 @@ func (c *checker) indexTopics() {
 			}
 		}
 	}
+	for _, clock := range c.topicClocks {
+		slices.SortStableFunc(clock, func(a, b *Op) int { return cmp.Compare(a.Return, b.Return) })
+	}
+}
+
+// spansFailover reports whether a forced failover of its topic lay between the call and the return of a publish.
+func (c *checker) spansFailover(publish *Op) bool {
+	return slices.ContainsFunc(c.h.Failovers, func(f Failover) bool {
+		return f.Topic == publish.Queue && publish.Call <= f.To && f.From <= publish.Return
+	})
 }
 
 // indexPublish indexes a publish as one send for each matching subscription.
@@ -91,6 +105,7 @@ func (c *checker) indexPublish(op *Op) {
 	for _, s := range c.subscriptions[op.Queue] {
 		send := &Op{ID: op.ID, Client: op.Client, Kind: Send, Queue: s.Queue, Phase: op.Phase, Call: op.Call, Return: op.Return, Outcome: op.Outcome}
 		send.Session = op.Session
+		send.publish = op
 		if op.Outcome == OK && s.end != nil { // undelivered messages are discarded with the subscription
 			send.Outcome, send.Return = Info, Never
 		}

@@ -33,6 +33,43 @@ func (st *historyBuilder) publishNumbered(at time.Duration, body string, sequenc
 	return op
 }
 
+// publishReporting publishes a message, and asks whether it is unmatched.
+func (st *historyBuilder) publishReporting(at time.Duration, tag string, reportedUnmatched bool) {
+	op := st.publish(at, "to "+tag, tag)
+	op.AllowUnmatched = true
+	op.ReportUnmatched = true
+	if reportedUnmatched {
+		op.IDs[0] = 0
+	}
+}
+
+// repeatIDAfter publishes a message with a deduplication id, another message when the topic's time has advanced by
+// elapsed, and then a duplicate of the first. The window is one second.
+func (st *historyBuilder) repeatIDAfter(elapsed time.Duration) {
+	for _, op := range st.Ops {
+		if op.Kind == Set && op.Settings.Fed {
+			op.Settings.DedupWindow = time.Second
+		}
+	}
+	first := st.publish(10*ms, "a", "red")
+	first.Keys = []api.MessageKeys{{DedupID: "x"}}
+	first.TopicTime = 5000
+	st.publish(2*time.Second, "b", "blue").TopicTime = first.TopicTime + elapsed.Milliseconds()
+	duplicate := st.publish(3*time.Second, "c", "red")
+	duplicate.Keys = first.Keys
+	duplicate.IDs = first.IDs
+}
+
+// storeTwiceInSession publishes in a session from 100 to 200 ms. The message also arrives with another, uncertain id.
+func (st *historyBuilder) storeTwiceInSession(failover Failover) {
+	p := st.publish(100*ms, "a", "red")
+	p.Session = true
+	p.Return = 200 * ms
+	st.Uncertain = map[api.MsgID]bool{99: true}
+	st.Failovers = []Failover{failover}
+	st.empty("red", p, &Op{IDs: []api.MsgID{99}, Bodies: p.Bodies, Call: p.Call})
+}
+
 // firstSubscription returns the subscription "red".
 func (st *historyBuilder) firstSubscription() *Subscription {
 	return st.Ops[slices.IndexFunc(st.Ops, func(op *Op) bool { return op.Kind == Subscribe })].Subscription
@@ -154,6 +191,26 @@ func badTopics() []badHistory {
 			first := st.publishNumbered(10*ms, "a", 1)
 			st.publishNumbered(20*ms, "a", 2).IDs = first.IDs
 		}),
+		row("P4", "a wanted message is reported as unmatched", func(st *historyBuilder) {
+			st.publishReporting(10*ms, "red", true)
+		}),
+		row("P4", "an unmatched message is not reported", func(st *historyBuilder) {
+			st.publishReporting(10*ms, "green", false)
+		}),
+		row("P4", "a message for an ended subscription is not reported", func(st *historyBuilder) {
+			st.unsubscribe(5*ms, "red", OK)
+			st.publishReporting(10*ms, "red", false)
+		}),
+		row("U2", "an id outlives the topic's window", func(st *historyBuilder) { st.repeatIDAfter(time.Second) }),
+		row("S1", "a publish is stored twice after a failover", func(st *historyBuilder) {
+			st.storeTwiceInSession(Failover{"t", 50 * ms, 90 * ms})
+		}),
+		row("S1", "a publish is stored twice before a failover", func(st *historyBuilder) {
+			st.storeTwiceInSession(Failover{"t", 210 * ms, 300 * ms})
+		}),
+		row("S1", "a publish is stored twice during the failover of another topic", func(st *historyBuilder) {
+			st.storeTwiceInSession(Failover{"other", 150 * ms, 150 * ms})
+		}),
 		row("P2", "confirmed, and nobody wants it", func(st *historyBuilder) { st.publish(10*ms, "a", "green") }),
 		row("P2", "confirmed, and the only one who did has left", func(st *historyBuilder) {
 			st.unsubscribe(5*ms, "red", OK)
@@ -189,6 +246,14 @@ func TestGoodTopicsPass(t *testing.T) {
 			first := st.publishNumbered(10*ms, "a", 1)
 			st.publishNumbered(20*ms, "b", 3)
 			st.publishNumbered(30*ms, "a", 1).IDs = first.IDs
+		},
+		"exactly the unmatched message is reported": func(st *historyBuilder) {
+			st.publishReporting(10*ms, "red", false)
+			st.publishReporting(20*ms, "green", true)
+		},
+		"an id lasts while the topic's time lags": func(st *historyBuilder) { st.repeatIDAfter(999 * ms) },
+		"a publish is stored twice during a failover": func(st *historyBuilder) {
+			st.storeTwiceInSession(Failover{"t", 150 * ms, 150 * ms})
 		},
 		"refused when nobody wants it": func(st *historyBuilder) { st.refused(10*ms, NoMatch, "green") },
 		"refused when all have left": func(st *historyBuilder) {

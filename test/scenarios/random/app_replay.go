@@ -66,8 +66,8 @@ func (a *app) transcribe(topic, name string, s client.Subscription) *transcript 
 // stallLimit is how long a consumer that lacks messages may get no new one.
 const stallLimit = requestLimit + deliveryLimit
 
-// readGrowing is copyIfHas for a wait that has begun at the given time. If an incomplete transcript has stopped growing,
-// it reports a finding and ends the goroutine.
+// readGrowing is copyIfHas for a wait that has begun at the given time. If an incomplete transcript has stopped
+// growing, it reports a finding and ends the goroutine.
 func (a *app) readGrowing(t *transcript, bodies []string, began time.Duration) (map[string][]string, error) {
 	messages, err := t.copyIfHas(bodies)
 	since := max(began, t.lastGrowth())
