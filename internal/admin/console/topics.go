@@ -258,7 +258,7 @@ func (v *pageRequest) deleteTopic(t *topicHead) error {
 		c.Says = append(c.Says, v.t("end.arrivals"))
 	}
 	c.Type = t.Name
-	c.Back = "topic/"+t.Name
+	c.Back = "topic/" + t.Name
 	c.Why = v.CannotDeleteTopic(t)
 	if !v.confirmed(c) {
 		return nil
