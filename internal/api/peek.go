@@ -65,6 +65,19 @@ type Peek struct {
 // MaxRemaining is the highest Peek.Max with Peek.Remaining.
 const MaxRemaining = 1024
 
+// A page of other peeks has at most MaxPeekPage messages. It also ends once it has MinPeekPage messages and
+// PeekPageBytes, so it is never larger than MinPeekPage messages of the maximum size.
+const (
+	MaxPeekPage   = 256
+	MinPeekPage   = 16
+	PeekPageBytes = 1 << 20
+)
+
+// FillsPeekPage reports whether no further message may follow these on a page, because of their size.
+func FillsPeekPage(messages, bytes int) bool {
+	return messages >= MinPeekPage && bytes >= PeekPageBytes
+}
+
 // Limits of the filters of a peek or a job. A job keeps its filters in the replicated state, and each step of a JSON path reads the body again.
 const (
 	MaxSearchBytes   = 8 << 10 // of Word, JSON, Value, Header and HeaderValue together; twice MaxHeaderBytes, so that any header fits

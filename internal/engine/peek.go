@@ -33,6 +33,13 @@ type peekState struct {
 	details []api.PeekedMessage // one per message of the reply
 	unread  []int               // reply indexes of the messages that could not be read at first
 	summary api.PeekResult
+
+	pageBytes int // of the messages in the reply; an unread one counts as api.PeekPageBytes
+}
+
+// isFull reports whether a page with this many messages has room for no more.
+func (l *peekState) isFull(messages int) bool {
+	return messages >= l.maxMessages || (!l.request.Remaining && api.FillsPeekPage(messages, l.pageBytes))
 }
 
 // timesInBodies reports whether a time filter has to read messages. The index has the time at which a message arrived in this shard. A
@@ -62,7 +69,10 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 	if ask.ID != 0 && !listsFailedCopies {
 		ask.State = api.StateAll
 	}
-	l := &peekState{request: ask, maxMessages: min(max(ask.Max, 0), minReplyMessages), settled: c.settled}
+	l := &peekState{request: ask, maxMessages: min(max(ask.Max, 0), api.MaxPeekPage), settled: c.settled}
+	if ask.ID != 0 { // a larger page would count as a search
+		l.maxMessages = min(l.maxMessages, minReplyMessages)
+	}
 	if ask.Remaining {
 		l.maxMessages = min(max(ask.Max, 0), api.MaxRemaining)
 	}

@@ -187,16 +187,18 @@ func TestPeekFindsTransferredMessage(t *testing.T) {
 }
 
 func TestPeekIsBounded(t *testing.T) {
-	r := newRig(t)
-	r.open(nil)
-	for range 20 {
-		r.send("x")
+	for size, page := range map[int]int{1: api.MaxPeekPage, 32 << 10: 32, 100 << 10: api.MinPeekPage} {
+		r := newRig(t)
+		r.open(nil)
+		for range page + 4 {
+			r.send(strings.Repeat("x", size))
+		}
+		seen, then := r.peek(api.Peek{}, 1000)
+		require.Len(t, seen, page)
+		seen, then = r.peek(api.Peek{From: then.Next}, 1000)
+		require.Len(t, seen, 4)
+		require.Nil(t, then.Next)
 	}
-	seen, then := r.peek(api.Peek{}, 1000)
-	require.Len(t, seen, minReplyMessages)
-	seen, then = r.peek(api.Peek{From: then.Next}, 1000)
-	require.Len(t, seen, 20-minReplyMessages)
-	require.Nil(t, then.Next)
 }
 
 // A peek shows a damaged message if another replica has it and it matches. A message that no replica has is left out but not

@@ -40,7 +40,7 @@ func (br *bodyReader) readPeek(r *Result) {
 		return
 	}
 	var yielded searchWork
-	for bytes := 0; len(r.positions) < l.maxMessages && l.summary.Searched < searchMessages && bytes < searchBytes; {
+	for bytes := 0; !l.isFull(len(r.positions)) && l.summary.Searched < searchMessages && bytes < searchBytes; {
 		if !w.hasRuns() && w.next != nil && listed < searchRuns {
 			listed = searchRuns
 			w.runs, w.next = l.runsOf(l.view.From(*w.next), listed)
@@ -315,6 +315,7 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, arrived []int64) 
 		if unread {
 			t.i = len(r.positions)
 			r.failures, l.unread = append(r.failures, t), append(l.unread, t.i)
+			l.pageBytes += api.PeekPageBytes
 		}
 		msg.DequeueCount = run.Count
 		if run.First != 0 {
@@ -354,7 +355,8 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, arrived []int64) 
 			sight.Cause = api.CauseRequeued
 		}
 		l.details = append(l.details, sight)
-		if len(r.positions) == l.maxMessages {
+		l.pageBytes += len(msg.Body) + msg.Attributes.Len()
+		if l.isFull(len(r.positions)) {
 			return i + 1
 		}
 	}

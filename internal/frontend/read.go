@@ -245,7 +245,7 @@ func (r *Read) release(ctx context.Context, locked []api.Handle) {
 
 // Peek returns the reply of ask for at most batch messages.
 func (r *Read) Peek(ctx context.Context, from Target, batch int, ask func(int) (*api.Reply, error)) (*api.Reply, error) {
-	r.begin(from, batch)
+	r.begin(from, min(batch, api.MinPeekPage)) // a page of more messages has no more bytes
 	if !r.expectsNoRoom() {
 		reply, err := ask(batch)
 		counted := r.tryCount(reply, err)

@@ -80,9 +80,15 @@ func (p *newestPage) add(messages []api.Message, page api.PeekResult) {
 		p.next = page.Next
 	}
 	p.messages = slices.DeleteFunc(p.messages, func(m peekedMessage) bool { return !p.includes(m.details.Arrival) })
-	if len(p.messages) > p.limit {
-		p.next = new(p.messages[p.limit].details.Arrival)
-		p.messages = p.messages[:p.limit]
+	bytes := 0
+	for i := range p.messages {
+		m := &p.messages[i]
+		if i == p.limit || api.FillsPeekPage(i, bytes) {
+			p.next = new(m.details.Arrival)
+			p.messages = p.messages[:i]
+			return
+		}
+		bytes += len(m.message.Body) + m.message.Attributes.Len()
 	}
 }
 

@@ -1,6 +1,7 @@
 package route_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -89,4 +90,23 @@ func TestPeekContinuesAtNodeWithStaleTable(t *testing.T) {
 		}
 		require.Equal(t, []string{"first", "second"}, texts(seen))
 	})
+}
+
+func TestMergedPageOfLargeMessagesIsBounded(t *testing.T) {
+	c, _ := withQueue(t, 4)
+	r := c.router(3)
+	for range 40 {
+		_, err := r.Send(t.Context(), "me", "q", bodies(strings.Repeat("x", 100<<10)), 0)
+		require.NoError(t, err)
+	}
+	var sizes []int
+	for ask := (api.Peek{Back: true, Max: api.MaxPeekPage}); sizes == nil || ask.From != nil; {
+		reply, err := frontend.Ask(t.Context(), r, "me", "q", new(ask))
+		require.NoError(t, err)
+		then, err := api.ReadPayload[api.PeekResult](reply.Payload)
+		require.NoError(t, err)
+		sizes = append(sizes, len(reply.Messages))
+		ask.From = then.Next
+	}
+	require.Equal(t, []int{16, 16, 8}, sizes)
 }

@@ -2,6 +2,7 @@ package cmqhttp
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"slices"
 	"unicode/utf8"
@@ -27,6 +28,10 @@ func (c *call) peek(queue frontend.Target, do func(*api.Peek) (*api.Reply, error
 	if err != nil {
 		return err
 	}
+	wideLimit, err := c.wideReceiveLimit()
+	if err != nil {
+		return err
+	}
 	body, err := c.integerOr("maxBodySize", api.Range{Min: 0, Max: l.MaxMsgSize.Max}, l.MaxMsgSize.Max)
 	if err != nil {
 		return err
@@ -38,7 +43,7 @@ func (c *call) peek(queue frontend.Target, do func(*api.Peek) (*api.Reply, error
 	if err := c.readListing(&ask); err != nil {
 		return err
 	}
-	reply, err := c.Peek(queue, int(limit), func(batch int) (*api.Reply, error) {
+	reply, err := c.Peek(queue, cmp.Or(wideLimit, int(limit)), func(batch int) (*api.Reply, error) {
 		ask.Max = batch
 		return do(new(ask))
 	})

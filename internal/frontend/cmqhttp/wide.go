@@ -20,6 +20,7 @@ import (
 //   - With wide=true, a batch may have Limits.ReceiveEntries messages or handles; see frontend.ErrTooWide.
 //   - With the content type packedType, parameters need no escaping, and there may be enough for such a batch.
 //   - With wideNumOfMsg, a batch receive returns that many messages, in the encoding of the TCP protocol.
+//     A peek returns that many as JSON.
 //
 // A packed body begins like a form, so that other servers recognize it, and refuse it at the invalid escape:
 //
