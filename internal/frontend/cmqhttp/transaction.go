@@ -75,7 +75,7 @@ func (c *call) confirmTransaction() error {
 	if err != nil {
 		return err
 	}
-	texts, err := c.list("msgId", c.server.config.Limits.BatchEntries)
+	texts, err := c.list("msgId", c.maxEntries())
 	if err != nil {
 		return err
 	}

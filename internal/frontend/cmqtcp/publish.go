@@ -57,7 +57,7 @@ func (c *conn) checkPublish(r *request, v *publishView) (p api.Publication, refu
 	if refused != nil {
 		return p, refused
 	}
-	r.size, refused = c.checkBodies(v.bodies, v.batch, false)
+	r.size, refused = c.checkBodies(v.bodies, v.batch)
 	if refused == nil && v.session.time != 0 {
 		refused = v.session.check()
 	}

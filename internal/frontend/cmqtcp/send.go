@@ -123,7 +123,7 @@ func (c *conn) checkSend(r *request, v *sendView) (delay time.Duration, refused 
 	if refused != nil {
 		return 0, refused
 	}
-	r.size, refused = c.checkBodies(v.bodies, v.batch, v.transaction != 0)
+	r.size, refused = c.checkBodies(v.bodies, v.batch)
 	if refused != nil {
 		return 0, refused
 	}
@@ -143,8 +143,8 @@ func (c *conn) checkSend(r *request, v *sendView) (delay time.Duration, refused 
 
 // checkBodies checks the bodies of a send or publish request, and returns their total size. A request that is not a batch has at most
 // one body.
-func (c *conn) checkBodies(bodies [][]byte, batch, prepared bool) (size int, refused *api.Error) {
-	maxEntries, refused := c.checkWidth(len(bodies), prepared)
+func (c *conn) checkBodies(bodies [][]byte, batch bool) (size int, refused *api.Error) {
+	maxEntries, refused := c.checkWidth(len(bodies))
 	if refused != nil {
 		return 0, refused
 	}

@@ -25,13 +25,13 @@ func (c *conn) bytesToCount(account string) int {
 
 // checkWidth returns the maximum number of messages of the current frame, which has count messages. It refuses a wide
 // request that is too large for a rate limit or quota.
-func (c *conn) checkWidth(count int, prepared bool) (maxEntries int, refused *api.Error) {
+func (c *conn) checkWidth(count int) (maxEntries int, refused *api.Error) {
 	config := &c.server.config
 	limits := &config.Limits
 	switch {
 	case c.envelope.exceedsShare:
 		return 0, frontend.ErrTooWide
-	case !c.isWide(), prepared: // prepared messages keep the published limit
+	case !c.isWide():
 		return limits.BatchEntries, nil
 	case frontend.ExceedsWideShare(limits, count, config.MaxJoined):
 		return 0, frontend.ErrTooWide
