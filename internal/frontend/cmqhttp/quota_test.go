@@ -1,6 +1,7 @@
 package cmqhttp
 
 import (
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -68,6 +69,9 @@ func TestConnectionQuota(t *testing.T) {
 	require.Contains(t, ask(dial(t, address)), `"code":0`)
 	third := dial(t, address)
 	require.Contains(t, ask(third), "the account's quota is 2 connections")
+	_, err := third.conn.Read(make([]byte, 1))
+	require.ErrorIs(t, err, io.EOF, "the client cannot choose the refused connection again")
 	first.conn.Close()
-	require.Eventually(t, func() bool { return strings.Contains(ask(third), `"code":0`) }, 10*time.Second, time.Millisecond)
+	isAccepted := func() bool { return strings.Contains(ask(dial(t, address)), `"code":0`) }
+	require.Eventually(t, isAccepted, 10*time.Second, time.Millisecond)
 }

@@ -32,6 +32,8 @@ type Peer interface {
 	disconnected() <-chan struct{}
 	// markAuthenticated counts the connection for the account from now on, unless the account has reached its connection quota.
 	markAuthenticated(all *connTracker, account string) *quota.Excess
+	// closeAfterResponse ends the connection with the response to this request, and says so in that response.
+	closeAfterResponse()
 }
 
 // HTTP1Peer is a client served by package http1.
@@ -48,6 +50,8 @@ func (p HTTP1Peer) markAuthenticated(all *connTracker, account string) *quota.Ex
 	p.HTTP1.Authenticated = e == nil
 	return e
 }
+
+func (p HTTP1Peer) closeAfterResponse() { p.HTTP1.CloseAfterPipeline() }
 
 var closedChan = func() chan struct{} {
 	c := make(chan struct{})
@@ -127,6 +131,8 @@ func (p *netHTTPPeer) markAuthenticated(all *connTracker, account string) *quota
 	}
 	return nil
 }
+
+func (p *netHTTPPeer) closeAfterResponse() { p.w.Header().Set("Connection", "close") }
 
 // responseTimeout is how long a client may take to read a response of this size.
 func responseTimeout(size int) time.Duration {

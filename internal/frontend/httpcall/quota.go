@@ -19,6 +19,8 @@ func (c *Call) Admit(size int) error {
 		excess = c.port.Quotas.TakeSettlement(account)
 	case excess == nil:
 		excess = c.port.Quotas.Take(account, size)
+	default: // a client's pool would choose this connection again, although others are counted and idle
+		c.Peer.closeAfterResponse()
 	}
 	if excess != nil {
 		return excess
