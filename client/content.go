@@ -192,9 +192,19 @@ func (q *Queue) SendMessages(ctx context.Context, messages []Content, o SendOpti
 
 // SendNumberedMessages is SendMessages for a request of a session; see SendNumbered.
 func (q *Queue) SendNumberedMessages(ctx context.Context, s Session, number uint64, messages []Content, o SendOptions) (SendResult, error) {
-	request := o.request(messages...)
+	return q.RepeatNumberedPart(ctx, s, number, messages, len(messages), o)
+}
+
+// RepeatNumberedPart repeats a request of a session that had count messages, with only the first of them. Use it if the
+// service may refuse the whole request, as it may a wide one. If the whole request is stored, the result has all its
+// ids. Otherwise only part is stored under this number, and the whole request can no longer be.
+func (q *Queue) RepeatNumberedPart(
+	ctx context.Context, s Session, number uint64, part []Content, count int, o SendOptions,
+) (SendResult, error) {
+	request := o.request(part...)
 	request.session = &wire.Session{ID: s.ID, Epoch: s.Epoch, Number: number}
-	return request.resultOf(q.batchSend(ctx, bodiesOf(messages), request))
+	request.wideCount = count
+	return request.resultOf(q.batchSend(ctx, bodiesOf(part), request))
 }
 
 // PublishMessages is BatchPublish for messages that have their own attributes and keys. The empty fields of a message take their values from o.

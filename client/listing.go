@@ -34,6 +34,7 @@ type Listing struct {
 // NewListing begins a listing with these options, which Advance updates for each next page.
 func NewListing(options *PeekOptions) *Listing {
 	options.checkpoint = "start"
+	options.Max = cmp.Or(options.Max, MaxWide)
 	return &Listing{options: options, movable: make(map[string]bool)}
 }
 

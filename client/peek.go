@@ -32,7 +32,7 @@ type PeekOptions struct {
 	State       string // which messages, such as StateLocked; empty: StateReady
 	NewestFirst bool   // from the tail of the queue towards its head
 	Position    string // Next of the previous page, or a message's Position; empty: the head, or the tail with NewestFirst
-	Max         int    // maximum number of messages, up to MaxBatch; 0: MaxBatch
+	Max         int    // maximum number of messages, up to MaxWide; 0: MaxBatch, or MaxWide in a Listing
 	MaxBody     int    // maximum number of bytes of each body; 0: no limit
 
 	// Filters. A message must match all that are set.
@@ -136,7 +136,9 @@ func (o *PeekOptions) appendTo(params []Param) []Param {
 	add(o.State != "", "state", o.State)
 	add(o.NewestFirst, "newestFirst", "1")
 	add(o.Position != "", "position", o.Position)
-	add(o.Max != 0, "numOfMsg", strconv.Itoa(o.Max))
+	if o.Max != 0 {
+		params = withMax(params, o.Max)
+	}
 	add(o.MaxBody != 0, "maxBodySize", strconv.Itoa(o.MaxBody))
 	add(!o.Since.IsZero(), "startEnqueueTime", strconv.FormatInt(o.Since.Unix(), 10))
 	add(!o.Until.IsZero(), "endEnqueueTime", strconv.FormatInt(o.Until.Unix(), 10))

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"slices"
 	"strconv"
 	"time"
 )
@@ -90,9 +89,15 @@ func (h httpCarrier) confirm(ctx context.Context, queue string, decisions []Deci
 				ids = append(ids, d.ID)
 			}
 		}
-		for some := range slices.Chunk(ids, MaxBatch) {
-			requests++
+		for len(ids) > 0 {
+			some := ids[:min(len(ids), h.maxPerRequest())]
 			err := h.confirmSome(ctx, queue, state, some, failed)
+			if len(some) > MaxBatch && tooManyAtOnce(err) {
+				h.limitToMaxBatch()
+				continue
+			}
+			requests++
+			ids = ids[len(some):]
 			if err != nil && failed.partial { // err alone would suggest that nothing was done
 				return &DeliveryError{Attempts: requests, Outcome: Unknown, Err: err}
 			}
@@ -113,7 +118,7 @@ func (h httpCarrier) confirm(ctx context.Context, queue string, decisions []Deci
 func (h httpCarrier) confirmSome(ctx context.Context, queue string, state State, ids []string, failed *ConfirmError) error {
 	number, _ := state.wire()
 	params := []Param{{"queueName", queue}, {"state", strconv.Itoa(int(number))}}
-	r, err := h.c.message(ctx, "ConfirmTransaction", withList(params, "msgId", ids), 0)
+	r, err := h.c.message(ctx, "ConfirmTransaction", withWideList(params, "msgId", ids), 0)
 	var refused *Error
 	if !errors.As(err, &refused) || len(r.failed) == 0 {
 		return err

@@ -92,6 +92,8 @@ type Producer struct {
 	number        uint64                    // of the last batch
 	batches       int                       // number of unfinished batches
 	workers       int
+	withheld      int            // workers that InFlight allows, but the account's quota of connections does not
+	scarce        narrowPeriod   // begins when that quota refuses a request; withheld applies until it is over
 	idle          sync.WaitGroup // workers
 	messages      int            // accepted and not finished
 	bytes         int
@@ -313,7 +315,7 @@ func (p *Producer) lingerExpired(b *batch) {
 
 // workLocked starts a worker if a batch of q can be sent and InFlight allows it.
 func (p *Producer) workLocked(q *batchQueue) {
-	if p.workers < p.o.InFlight && q.sendable(p.o.Linger) != nil {
+	if p.workers < p.maxWorkersLocked() && q.sendable(p.o.Linger) != nil {
 		p.workers++
 		p.idle.Go(p.work)
 	}
@@ -343,7 +345,7 @@ func (p *Producer) next() []*batch {
 			oldest = b
 		}
 	}
-	if oldest == nil {
+	if oldest == nil || p.workers > p.maxWorkersLocked() {
 		p.workers--
 		return nil
 	}
@@ -447,6 +449,7 @@ func (p *Producer) attempts(bodies []string, o *sendOptions, earlier Outcome) ([
 			p.accepted.Add(1)
 			return ids, nil
 		}
+		p.maybeWithholdWorker(err)
 		renews := outcome == NotStored && p.session != nil && o.session != nil && needsOtherShard(o.session, err)
 		if renews {
 			p.session.done(o.session, ErrSession)

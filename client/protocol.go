@@ -158,10 +158,7 @@ func (h httpCarrier) receive(ctx context.Context, queue string, o ReceiveOptions
 	params, action := []Param{{"queueName", queue}}, "ReceiveMessage"
 	if o.Max > 0 {
 		action = "BatchReceiveMessage"
-		params = append(params, Param{"numOfMsg", strconv.Itoa(min(o.Max, MaxBatch))})
-	}
-	if o.Max > MaxBatch { // other servers ignore it
-		params = append(params, Param{"wideNumOfMsg", strconv.Itoa(o.Max)})
+		params = withMax(params, o.Max)
 	}
 	if o.Visibility > 0 {
 		params = append(params, Param{"visibilityTimeout", seconds(o.Visibility)})

@@ -13,6 +13,9 @@ const (
 	reasonRequestMemory = "request_memory"
 )
 
+// reasonConnectionQuota is the Reason of an ErrThrottled for a connection that the account may not have.
+const reasonConnectionQuota = "connection_quota"
+
 // Args returns the values that Message names, in their order: for example, a parameter's name or a quota.
 func (e *Error) Args() (args []string) {
 	_ = json.Unmarshal([]byte(e.args), &args) // empty, or written by withCause

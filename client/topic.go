@@ -21,6 +21,9 @@ func (c *Client) Topic(name string) *Topic { return &Topic{c: c, name: name} }
 // Name returns the name of the topic.
 func (t *Topic) Name() string { return t.name }
 
+// Client returns the client that the topic uses.
+func (t *Topic) Client() *Client { return t.c }
+
 // Filter says how a topic matches messages to subscriptions. It cannot be changed after the topic is created.
 type Filter int
 

@@ -79,7 +79,8 @@ func (q *Queue) SendPrepared(ctx context.Context, body string, firstQuery time.D
 	return q.send(ctx, body, &sendOptions{prepared: true, firstQuery: firstQuery})
 }
 
-// BatchSendPrepared is like SendPrepared, and stores 1 to MaxBatch messages atomically.
+// BatchSendPrepared is like SendPrepared, and stores 1 to MaxBatch messages atomically. cmq accepts up to MaxWide,
+// as for BatchSend.
 func (q *Queue) BatchSendPrepared(ctx context.Context, bodies []string, firstQuery time.Duration) ([]string, error) {
 	return q.batchSend(ctx, bodies, &sendOptions{prepared: true, firstQuery: firstQuery})
 }

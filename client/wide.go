@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -28,6 +29,11 @@ const (
 )
 
 var wideParam = Param{"wide", "true"}
+
+// MaxPerRequest returns how many messages a send or a receive may have at present: MaxWide if the service is expected
+// to accept that many, and otherwise MaxBatch. Over HTTP it is MaxBatch until the first response. The service may still
+// refuse a request with more than MaxBatch messages; it then stores or locks none of them.
+func (c *Client) MaxPerRequest() int { return c.carrier.maxPerRequest() }
 
 // narrowFor is how long no wide request is made after one was refused. The cause may end, as a rolling upgrade does.
 const narrowFor = time.Minute
@@ -129,10 +135,24 @@ func appendPacked(dst []byte, action, secretID string, params []Param) []byte {
 
 // withHandles appends the receipt handles of a batch.
 func withHandles(params []Param, handles []string) []Param {
-	if len(handles) > MaxBatch && !slices.Contains(params, wideParam) {
+	return withWideList(params, "receiptHandle", handles)
+}
+
+// withWideList is withList for a list that makes the request wide if it is long.
+func withWideList(params []Param, name string, values []string) []Param {
+	if len(values) > MaxBatch && !slices.Contains(params, wideParam) {
 		params = append(params, wideParam)
 	}
-	return withList(params, "receiptHandle", handles)
+	return withList(params, name, values)
+}
+
+// withMax appends the most messages that a receive or a peek may return.
+func withMax(params []Param, n int) []Param {
+	params = append(params, Param{"numOfMsg", strconv.Itoa(min(n, MaxBatch))})
+	if n > MaxBatch { // other servers ignore it
+		params = append(params, Param{"wideNumOfMsg", strconv.Itoa(n)})
+	}
+	return params
 }
 
 // isPulled reports whether a response has the messages of a wide receive. It then begins with the tag of the TCP
