@@ -25,6 +25,7 @@ func (n *Node) newConsole(backend *frontend.Backend) http.Handler {
 		Roles: n.roles, AnyKey: n.opt.substituteKey(), DevKey: n.opt.Key.ID, DevOperator: n.devOperator,
 		IdleTimeout: n.opt.ConsoleIdle, NoKeySignIn: n.opt.NoKeySignIn, Forms: n.forms,
 		LastKnownKeys: n.keys,
+		MaxWide:       n.opt.maxWide(),
 		CheckChange:   func(c meta.Command) *api.Error { return n.meta.Table().Check(c) },
 
 		PublicURL: n.opt.PublicURL, AWSNumber: func(account string) string { return n.awsServer.AWSNumber(account) },

@@ -43,8 +43,6 @@ func (n *Node) startFrontends() {
 	}
 	pages := n.newConsole(backend)
 	memory := frontend.NewMemory(n.opt.Memory)
-	// A joined or wide call passes the rate limit as a whole, and delays other calls in proportion to its size.
-	maxWide := (n.opt.SetRate + 9) / 10
 	n.httpServer = cmqhttp.New(cmqhttp.Config{
 		Pages: pages, PagesPath: n.opt.Console, Admin: http.HandlerFunc(n.serveAdminForAccounts), AdminPath: adminapi.ClientPrefix + "/",
 		Polls: n.polls, Quotas: n.quotas.Limiter, Audit: &n.notes, Requests: &n.requests, NodeClock: n.clock, Proxies: n.trustedProxies,
@@ -54,7 +52,7 @@ func (n *Node) startFrontends() {
 		Producers: n.producers, Unavailable: n.contact.RejectsClients, Ready: n.isReadyForClients,
 		OtherSite: func() api.Site { return n.meta.Table().Sites().Other }, CountLimits: n.countLimits, AnyKey: n.opt.substituteKey(),
 		PublicURL: n.opt.PublicURL, Memory: memory, MaxConns: n.maxConns("http", frontend.DefaultMaxConns),
-		MaxWide: maxWide,
+		MaxWide: n.opt.maxWide(),
 	})
 	n.awsServer = awscall.New(awscall.Config{
 		Port: n.httpServer.Port(), Backend: backend, Limits: n.opt.Limits, Clock: n.opt.Clock, Unavailable: n.contact.RejectsClients,
@@ -83,7 +81,7 @@ func (n *Node) startFrontends() {
 		AuthTimeout: n.opt.TCPLimits.AuthTimeout, IdleTimeout: n.opt.TCPLimits.IdleTimeout, Clock: n.clock,
 		Memory:     memory,
 		NodeMemory: n.opt.Memory,
-		MaxJoined:  maxWide,
+		MaxJoined:  n.opt.maxWide(),
 	})
 	if n.opt.TCP != nil {
 		n.wg.Go(func() { n.serveTCP(n.maybeTLS(n.maybeProxied("tcp", n.opt.TCP), cmqtcp.RefusePlaintext)) })
@@ -230,3 +228,7 @@ func (n *Node) reportKeyUses() {
 		}
 	}
 }
+
+// maxWide returns the most messages of a joined or wide call, or 0 for no limit. Such a call passes the rate limit as a
+// whole, and delays other calls in proportion to its size.
+func (o *Options) maxWide() int { return (o.SetRate + 9) / 10 }

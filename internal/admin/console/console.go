@@ -47,6 +47,7 @@ type Config struct {
 	NoKeySignIn bool          // only single sign-on begins a session
 
 	Limits  api.Limits
+	MaxWide int // see cmqhttp.Config
 	Quotas  *quota.Limiter
 	Notes   *frontend.AuditBuffer
 	Admin   http.Handler // the node's admin API

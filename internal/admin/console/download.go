@@ -78,7 +78,7 @@ func (v *pageRequest) downloadAll(name, file string, filters []api.Peek) error {
 		return true
 	}
 	for writeErr == nil {
-		page, err := v.scan(name, filters[0], pageSize, write)
+		page, err := v.scan(name, filters[0], api.MaxPeekPage, write)
 		switch {
 		case err != nil && !begun:
 			return err

@@ -142,7 +142,7 @@ func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*pe
 	repeats := api.Repeats{}
 	look.Checkpoint = api.FirstCheckpoint
 	for begun := clock.Instant(v.config.Clock); ; {
-		look.Max = min(v.config.Limits.BatchEntries, limit-f.Count)
+		look.Max = min(api.MaxPeekPage, limit-f.Count)
 		reply, err := v.peek(queue, look)
 		if err != nil {
 			return f, err

@@ -99,8 +99,11 @@ func (v *pageRequest) store(q *queueHead, m outgoing) error {
 	l, begun := &v.config.Limits, clock.Instant(v.config.Clock)
 	var last api.MsgID
 	duplicate := false
+	size := len(body) + headerBytes
+	withinQuota := frontend.WideBytes(l.BatchBytes, v.config.Quotas.ByteRate(v.Account)) / size
+	width := max(l.BatchEntries, min(l.ReceiveEntries, cmp.Or(v.config.MaxWide, l.ReceiveEntries), withinQuota))
 	for stored := 0; stored < copies; {
-		n := min(copies-stored, l.BatchEntries, max(1, l.BatchBytes/(len(body)+headerBytes)))
+		n := min(copies-stored, width, max(1, l.BatchBytes/size))
 		call := &api.Send{Bodies: slices.Repeat([][]byte{body}, n), Delay: m.delay}
 		for headerBytes > 0 && len(call.Attributes) < n {
 			call.Attributes = append(call.Attributes, m.headersOfCopy())
@@ -111,6 +114,10 @@ func (v *pageRequest) store(q *queueHead, m outgoing) error {
 			}
 		}
 		reply, err := v.callAndWait(frontend.SendMessage, q.Name, call)
+		if n > l.BatchEntries && (errors.Is(err, api.ErrHeapFull) || errors.Is(err, api.ErrDedupFull)) {
+			width = l.BatchEntries // the queue may have room for fewer
+			continue
+		}
 		if err != nil && stored > 0 {
 			return v.localizedError("send.partly", stored, copies, v.errorText(err))
 		} else if err != nil {

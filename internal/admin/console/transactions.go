@@ -78,7 +78,7 @@ func (v *pageRequest) decide(q *queueHead) error {
 	}
 	var failed []string
 	done := 0
-	for batch := range slices.Chunk(decisions, v.config.Limits.BatchEntries) {
+	for batch := range slices.Chunk(decisions, v.config.Limits.ReceiveEntries) {
 		reply, err := v.callAndWait(frontend.ConfirmTransaction, q.Name, &api.Decide{Decisions: batch})
 		if err != nil && done == 0 {
 			return err
