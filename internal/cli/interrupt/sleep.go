@@ -21,3 +21,16 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	clock.Wait(ctx, clock.Real(), d, nil)
 	return ctx.Err()
 }
+
+// WithGrace returns a context that ends a grace period after ctx.
+func WithGrace(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
+	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		SleepUntil(later, time.Now().Add(grace))
+		cancel()
+	})
+	return later, func() {
+		stop()
+		cancel()
+	}
+}

@@ -21,6 +21,10 @@ const (
 	countInterval = time.Minute     // of a busy queue, and of every queue with Config.Follow
 	retryPause    = 5 * time.Second // with Config.Follow, after a request has failed with all its retries
 
+	// quickBatch is the time within which a batch must be moved for more to run at once. They share the link, so on a
+	// slow one they would otherwise time out together.
+	quickBatch = 5 * time.Second
+
 	// maxUnsent stops a queue in which many messages fail, because each attempt counts toward maxReceiveCount at the source.
 	maxUnsent = 1000
 )
@@ -81,21 +85,32 @@ func (d *drainer) running() bool {
 	return d.err == nil && d.round.Err() == nil
 }
 
-// moveBacklog moves batches until one is empty. While they are full, it starts helpers, up to Config.Concurrency.
+// moveBacklog moves batches until one is empty. Each full and quick batch starts a helper, up to Config.Concurrency. A
+// helper ends with its first batch that is not full.
 func (d *drainer) moveBacklog() {
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
 	working := make(chan struct{}, d.config.Concurrency-1)
-	for n := d.moveInSlot(); n > 0; n = d.moveInSlot() {
-		if n == sqsclient.MaxBatchEntries && len(working) < cap(working) {
-			working <- struct{}{}
+	var move func() int
+	move = func() int {
+		began := time.Now()
+		n := d.moveInSlot()
+		if n < sqsclient.MaxBatchEntries || time.Since(began) >= quickBatch {
+			return n
+		}
+		select {
+		case working <- struct{}{}:
 			helpers.Go(func() {
 				for full := true; full; {
-					full = d.moveInSlot() == sqsclient.MaxBatchEntries
+					full = move() == sqsclient.MaxBatchEntries
 				}
 				<-working
 			})
+		default:
 		}
+		return n
+	}
+	for move() > 0 {
 		d.maintain(false)
 	}
 }

@@ -27,6 +27,7 @@ type fakeSQS struct {
 	before  func(action string) (errorCode string) // if not nil, it sees each request first, and can refuse it
 
 	refusesEntries string // a batch action of which every entry fails
+	sendTakes      time.Duration
 
 	mu      sync.Mutex
 	queues  map[string]*fakeQueue
@@ -109,6 +110,9 @@ func (q *fakeQueue) bodies() (all []string) {
 }
 
 func (f *fakeSQS) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Header.Get("X-Amz-Target") == "AmazonSQS.SendMessageBatch" && f.sendTakes > 0 {
+		<-time.After(f.sendTakes)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	w := httptest.NewRecorder()

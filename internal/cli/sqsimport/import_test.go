@@ -253,6 +253,25 @@ func TestNothingIsDeletedWithoutAnAcknowledgement(t *testing.T) {
 	}
 }
 
+func TestBatchesInProgressDoubleUnlessTheyAreSlow(t *testing.T) {
+	for roundTrip, want := range map[time.Duration]int{20 * time.Millisecond: 10, quickBatch: 100} {
+		withRig(t, func(r *rig) {
+			r.fill("q", nil, 1001) // the first message comes alone
+			r.config.Concurrency = 16
+			r.to.sendTakes = roundTrip
+			rounds := make(map[time.Time]bool)
+			r.to.before = func(action string) string {
+				if action == "SendMessageBatch" {
+					rounds[time.Now()] = true
+				}
+				return ""
+			}
+			require.EqualValues(r, 1001, r.run()["q"].Moved)
+			require.InDelta(r, want, len(rounds), 2, "sends that have waited for an earlier one")
+		})
+	}
+}
+
 func TestFailedDeleteStopsTheQueue(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.fill("q", nil, 100)

@@ -71,7 +71,7 @@ func (p *Plan) Move(ctx context.Context) error {
 	if !slices.ContainsFunc(p.queues, (*queue).draining) {
 		return nil
 	}
-	requests, cancel := withGrace(ctx, shutdownGrace)
+	requests, cancel := interrupt.WithGrace(ctx, shutdownGrace)
 	defer cancel()
 	err := p.drainAll(ctx, requests)
 	var releases sync.WaitGroup
@@ -87,19 +87,6 @@ func (p *Plan) Move(ctx context.Context) error {
 		}
 	}
 	return err
-}
-
-// withGrace returns a context that ends a grace period after ctx.
-func withGrace(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
-	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() {
-		interrupt.SleepUntil(later, time.Now().Add(grace))
-		cancel()
-	})
-	return later, func() {
-		stop()
-		cancel()
-	}
 }
 
 // drainAll drains all queues at the same time, until all are settled at once. A settled queue is still polled, because producers and

@@ -74,7 +74,8 @@ func sqsCommand(a *app.App) *cobra.Command {
 	f.BoolVar(&s.config.MessagesOnly, "messages-only", false, "create nothing, and accept the settings that the queues have in cmq")
 	f.BoolVar(&s.config.Follow, "follow", false, "keep moving new messages until the command is interrupted, and wait for outages to pass")
 	f.StringVar(&s.metricsAddr, "metrics-addr", "", "serve metrics for Prometheus at http://`HOST:PORT`/metrics while messages move")
-	f.IntVar(&s.config.Concurrency, "concurrency", 4, "number of batches of one queue to move at the same time; 1 keeps the order in which the source delivers")
+	f.IntVar(&s.config.Concurrency, "concurrency", 16,
+		"number of batches of one queue to move at the same time; 1 keeps the order in which the source delivers")
 	flagvalue.LocalDurationVar(f, &s.config.Wait, "wait", time.Minute,
 		"how long the source must be empty at the end, because its counters lag; also how long to wait for messages in flight or delayed")
 	f.BoolVar(&s.dryRun, "dry-run", false, "only show what would be done")
