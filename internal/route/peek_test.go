@@ -96,7 +96,7 @@ func TestMergedPageOfLargeMessagesIsBounded(t *testing.T) {
 	c, _ := withQueue(t, 4)
 	r := c.router(3)
 	for range 40 {
-		_, err := r.Send(t.Context(), "me", "q", bodies(strings.Repeat("x", 100<<10)), 0)
+		_, err := r.Send(t.Context(), "me", "q", bodies(strings.Repeat("x", 64<<10)), 0)
 		require.NoError(t, err)
 	}
 	var sizes []int

@@ -185,7 +185,7 @@ func TestSignalsWhileSending(t *testing.T) {
 		a := &app.App{Stdin: stdin, Stdout: out, Stderr: &errs,
 			Environ: []string{"HOME=" + t.TempDir(), "CMQ_ENDPOINT=" + url, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
 		go func() { code <- cli.Run(t.Context(), a, cli.StartNode, []string{"send", "q", "--lines"}) }()
-		_, err := io.WriteString(typing, strings.Join(numbered(1, 17), "\n")+"\n")
+		_, err := io.WriteString(typing, strings.Join(numbered(1, 17), "\n")) // the last line is unfinished
 		require.NoError(t, err)
 		out.next("16")
 		signalSelf(t, s)

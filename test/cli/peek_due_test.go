@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/cmqtest"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/exit"
 )
 
@@ -43,6 +44,9 @@ func numberWords(n int) string {
 	return strings.Join(words, " ")
 }
 
+// pagePadding makes a body so large that a page has only 16 messages.
+var pagePadding = strings.Repeat(".", api.PeekPageBytes/api.MinPeekPage)
+
 func TestPeekAllWhileGroupedMessagesBecomeDue(t *testing.T) {
 	s := inProcess(t, cmqtest.Start(t))
 	for i, c := range []struct {
@@ -51,7 +55,7 @@ func TestPeekAllWhileGroupedMessagesBecomeDue(t *testing.T) {
 	}{{"", 40, exit.OK}, {"--group g", 40, exit.OK}, {"--tail", 16, exit.Failure}} {
 		queue := "q" + strconv.Itoa(i)
 		s.cmq("queue create %s", queue)
-		s.cmq("send %s --group g --delay 10m %s", queue, numberWords(40))
+		s.cmq("send %s --group g --delay 10m %s", queue, strings.Repeat(pagePadding+" ", 40))
 		out := pausingWriter{pause: sync.OnceFunc(func() { s.advance(11 * time.Minute) })}
 		var errs strings.Builder
 		code := s.execute(strings.Fields("queue peek --state all --all -o json "+queue+" "+c.flags), &out, &errs)
@@ -91,7 +95,7 @@ func TestPeekAllChecksEveryShard(t *testing.T) {
 		queue := "q" + strconv.Itoa(i)
 		s.cmq("queue create %s --dedup-window 5m --shards 2", queue)
 		for n := range 2 * c.inEach {
-			s.cmq("send %s --group g%d --dedup-id d%[2]d --delay 10m body%[2]d", queue, n)
+			s.cmq("send %s --group g%d --dedup-id d%[2]d --delay 10m body%[2]d%s", queue, n, pagePadding)
 		}
 		peek := "queue peek --state all --all -o json " + queue
 		require.Regexp(t, `(?s)"position":"0-.*"position":"1-`, s.cmq("%s", peek))
@@ -130,7 +134,7 @@ func TestJobPreviewCountsMessageOnceWhileConsumerTakesIt(t *testing.T) {
 	server := cmqtest.Start(t)
 	s := inProcess(t, server)
 	s.cmq("queue create q")
-	s.cmq("send q %s", strings.Repeat("match ", 40))
+	s.cmq("send q %s", strings.Repeat("match"+pagePadding+" ", 40))
 	consume := sync.OnceFunc(func() {
 		for range 3 {
 			_, err := server.Client().Queue("q").Receive(t.Context(), 0)

@@ -87,7 +87,7 @@ func TestFileSentByACommandThatIsKilled(t *testing.T) {
 	kills := 0
 	for done := false; !done; {
 		d := &killingProxy{to: httputil.NewSingleHostReverseProxy(node), moment: random.IntN(3), started: make(chan struct{}), stopped: make(chan struct{})}
-		d.left.Store(1 + random.Int64N(40))
+		d.left.Store(1 + random.Int64N(6))
 		proxy := httptest.NewUnstartedServer(d)
 		cmd := exec.Command(binary, "send", "orders", "--csv", "--file", "orders.csv", "--resume")
 		proxy.Start()
@@ -108,7 +108,7 @@ func TestFileSentByACommandThatIsKilled(t *testing.T) {
 		}
 	}
 	t.Logf("%d kills", kills)
-	require.Greater(t, kills, lines/16/40/2, "it was killed often")
+	require.Greater(t, kills, lines/client.MaxWide/6, "it was killed often")
 
 	var got []string
 	q := c.Client(0, false, longTimeout).Queue("orders")

@@ -68,6 +68,7 @@ func SendToQueue(ctx context.Context, config Config, q *client.Queue, bodies []s
 		return destination{dedup: dedup, usesGroups: usesGroups, refusesPriority: at.FIFO || at.MaxInFlight == 1}
 	})
 	s := &sender{config: config, kind: "queue", name: q.Name(), maxSize: in.maxSize, peek: q.Peek}
+	s.batch = newBatcher(q.Client())
 	s.send = func(ctx context.Context, some []inputMessage) (client.SendResult, error) {
 		return q.SendMessages(ctx, delayedContentsOf(some, config.Now), client.SendOptions{})
 	}
@@ -102,6 +103,7 @@ func PublishToTopic(ctx context.Context, config Config, t *client.Topic, bodies 
 		return destination{dedup: dedup, usesGroups: at.FIFO, refusesPriority: at.FIFO}
 	})
 	s := &sender{config: config, kind: "topic", name: t.Name(), maxSize: in.maxSize}
+	s.batch = newBatcher(t.Client())
 	s.peek = func(ctx context.Context, o client.PeekOptions) (*client.PeekPage, error) {
 		return t.Peek(ctx, client.TopicHistory, o)
 	}

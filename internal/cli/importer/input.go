@@ -42,6 +42,7 @@ type Input struct {
 	fetchLimits func(context.Context, any) error   // see Config
 	destination func() destination                 // fetches the settings of the queue or topic, once
 	now         func() time.Time                   // set for a topic
+	onPause     func() error                       // see pausingReader
 }
 
 // AddFlags adds the flags that select the input and its format, except --resume, which only queues support.
@@ -129,7 +130,8 @@ func (c *Config) openInput(ctx context.Context, in *Input, defaults inputMessage
 		if in.formatFlag() != "" {
 			what = "type one message per line"
 		}
-		r, err := in.source(c.PromptStdin(ctx, what), defaults, c.warnOnce())
+		stdin := func(ctx context.Context) io.Reader { return c.PromptStdin(ctx, what) }
+		r, err := in.source(newPausingReader(ctx, c.Stdin, stdin, in.onPause), defaults, c.warnOnce())
 		return &openedInput{messageSource: r, Closer: io.NopCloser(nil)}, err
 	}
 	f, err := os.Open(in.file)
@@ -145,7 +147,8 @@ func (c *Config) openInput(ctx context.Context, in *Input, defaults inputMessage
 			return nil, errors.Join(err, f.Close())
 		}
 	}
-	r, err := in.source(interrupt.NewReader(ctx, f), defaults, c.warnOnce())
+	file := func(ctx context.Context) io.Reader { return interrupt.NewReader(ctx, f) }
+	r, err := in.source(newPausingReader(ctx, f, file, in.onPause), defaults, c.warnOnce())
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}

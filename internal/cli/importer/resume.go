@@ -78,8 +78,8 @@ func (s messageHash) extend(m *inputMessage) messageHash {
 	return h.Sum(nil)
 }
 
-// requestsPerCheckpoint is the number of requests that one checkpoint covers. A larger number saves disk syncs, but leaves more
-// messages with an unknown outcome if the queue has forgotten the session.
+// requestsPerCheckpoint limits the requests of one checkpoint, which together have at most client.MaxWide messages.
+// More would save disk syncs, but leave more messages with an unknown outcome if the queue has forgotten the session.
 const requestsPerCheckpoint = 16
 
 // openBookmark opens the bookmark for an input file and a queue. If there is none, it creates the bookmark and opens a session.
@@ -279,12 +279,20 @@ func syncDir(dir string) {
 	}
 }
 
-// send sends the next request of the session, and retries temporary errors for up to retryTimeout.
-func (b *bookmark) send(ctx context.Context, some []inputMessage) (result client.SendResult, err error) {
-	outcome := client.NotStored
+// send sends the next request of the session, and retries temporary errors for up to retryTimeout. It does not retry a
+// wide request that was refused, because its parts may succeed.
+//
+// Of a repeat, which an earlier run may have stored, it sends only the first part: the service may now refuse a wide
+// request, which would not tell whether it is stored. The result then has the ids of the part or of the whole request.
+func (b *bookmark) send(ctx context.Context, some []inputMessage, isRepeat bool) (result client.SendResult, err error) {
+	outcome, part := client.NotStored, some
+	if isRepeat {
+		part = firstPart(some)
+	}
 	for begun, attempt := time.Now(), 1; ; attempt++ {
-		messages := delayedContentsOf(some, b.now)
-		result, err = b.q.SendNumberedMessages(ctx, b.current.Session, b.current.Number, messages, client.SendOptions{})
+		messages := delayedContentsOf(part, b.now)
+		at := &b.current
+		result, err = b.q.RepeatNumberedPart(ctx, at.Session, at.Number, messages, len(some), client.SendOptions{})
 		if err == nil {
 			break
 		}
@@ -298,6 +306,9 @@ func (b *bookmark) send(ctx context.Context, some []inputMessage) (result client
 			outcome = client.Unknown
 		}
 		again := client.Temporary(err) && time.Since(begun) < b.retryTimeout && ctx.Err() == nil
+		if outcome == client.NotStored && isWide(part) && wasRefused(err) {
+			again = false
+		}
 		if again && attempt == 1 {
 			b.onRetry(err)
 		}
@@ -310,8 +321,8 @@ func (b *bookmark) send(ctx context.Context, some []inputMessage) (result client
 	}
 	b.unverified = nil
 	b.current.Number++
-	b.current.Messages += len(some)
-	for i := range some {
+	b.current.Messages += len(result.IDs)
+	for i := range result.IDs {
 		b.current.Sum = b.current.Sum.extend(&some[i])
 	}
 	return result, nil

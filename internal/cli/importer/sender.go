@@ -1,6 +1,8 @@
 package importer
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,9 +10,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/output"
@@ -19,15 +21,15 @@ import (
 // maxBody limits the bytes read for one message. No queue accepts more than 1 MiB.
 const maxBody = 1 << 20
 
-// maxBatchBytes limits the total size of the bodies in one request, to a size that every edition of the service accepts.
-const maxBatchBytes = 64 << 10
-
 // sender sends the messages of one command in order, and prints their ids.
 type sender struct {
 	config   Config
 	send     func(ctx context.Context, some []inputMessage) (client.SendResult, error) // sends one request
 	bookmark *bookmark                                                                 // nil without --resume
 	sent     int                                                                       // including the duplicates
+
+	batch   batcher
+	failure error // of the requests that were sent during a pause of the input
 
 	repeating bool // the requests were pending in an earlier run, which may have stored them
 
@@ -57,7 +59,7 @@ func (s *sender) run(ctx context.Context, bodies []string, in *Input, defaults i
 		}
 		return s.concludeDuplicates()
 	}
-	from, err := s.config.openInput(ctx, in, defaults)
+	from, err := s.openInput(ctx, in, defaults)
 	if err != nil {
 		return err
 	}
@@ -97,7 +99,7 @@ func (s *sender) sendWithProgress(ctx context.Context, from *openedInput, sent f
 
 // resume sends a file with a bookmark, and continues where an earlier run has stopped.
 func (s *sender) resume(ctx context.Context, q *client.Queue, in *Input, defaults inputMessage) (err error) {
-	from, err := s.config.openInput(ctx, in, defaults)
+	from, err := s.openInput(ctx, in, defaults)
 	if err != nil {
 		return err
 	}
@@ -107,12 +109,15 @@ func (s *sender) resume(ctx context.Context, q *client.Queue, in *Input, default
 		return err
 	}
 	defer s.bookmark.file.Close()
+	s.batch.maxRequests = requestsPerCheckpoint
 	s.bookmark.retryTimeout, s.bookmark.now = s.config.RetryTimeout, s.config.Now
 	s.bookmark.onRetry = func(err error) {
 		fmt.Fprintf(s.config.Stderr, "cmq: %s\n     retrying for up to %s\n",
 			sentence.In(client.WithoutAdvice(err.Error())), s.bookmark.retryTimeout)
 	}
-	s.send = s.bookmark.send
+	s.send = func(ctx context.Context, some []inputMessage) (client.SendResult, error) {
+		return s.bookmark.send(ctx, some, s.repeating)
+	}
 	done := s.bookmark.saved.Done
 	if s.bookmark.saved.Number > 0 {
 		if err := s.resendPending(ctx, from); err != nil {
@@ -163,59 +168,44 @@ func (t *argumentSource) next() (inputMessage, error) {
 	return r, nil
 }
 
+// openInput opens the input so that the messages that were read are sent whenever it pauses.
+func (s *sender) openInput(ctx context.Context, in *Input, defaults inputMessage) (*openedInput, error) {
+	in.onPause = func() error {
+		s.failure = cmp.Or(s.failure, s.flush(ctx)) // after a failure, no message has been added
+		return s.failure
+	}
+	return s.config.openInput(ctx, in, defaults)
+}
+
 // sendAll sends all messages of the source, with as many in each request as fit.
 func (s *sender) sendAll(ctx context.Context, from messageSource) error {
-	var next []inputMessage
 	for {
-		requests, err := s.nextRequests(from, &next)
-		if serr := s.sendRequests(ctx, requests); serr != nil {
-			return serr
+		m, err := from.next()
+		if s.failure != nil {
+			return s.failure
+		}
+		if err == nil && s.batch.add(m) {
+			continue
+		}
+		if err := s.flush(ctx); err != nil {
+			return err
 		}
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
-			return s.failureAt(next, s.explainSize(ctx, next, err), true)
+			some := []inputMessage{m}
+			return s.failureAt(some, s.explainSize(ctx, some, err), true)
 		}
+		s.batch.add(m) // an empty batcher takes any message
 	}
 }
 
-// nextRequests reads the messages for the next requests: up to requestsPerCheckpoint with a bookmark. Without a bookmark it reads
-// only one request, so that messages from a slow stream do not wait for later ones.
-func (s *sender) nextRequests(from messageSource, next *[]inputMessage) (requests [][]inputMessage, err error) {
-	for err == nil && (len(requests) == 0 || s.bookmark != nil && len(requests) < requestsPerCheckpoint) {
-		var some []inputMessage
-		if some, err = nextBatch(from, next); len(some) > 0 {
-			requests = append(requests, some)
-		}
-	}
-	return requests, err
-}
+// flush sends the messages that have been read.
+func (s *sender) flush(ctx context.Context) error { return s.sendRequests(ctx, s.batch.take()) }
 
-// nextBatch reads the messages of one request. On return, next holds the message that did not fit, which begins the next batch.
-// After an error, next holds a message with the line of the error.
-func nextBatch(from messageSource, next *[]inputMessage) (some []inputMessage, err error) {
-	some, *next = *next, nil
-	size := 0
-	for _, r := range some {
-		size += r.size()
-	}
-	for {
-		r, err := from.next()
-		if err != nil {
-			*next = []inputMessage{r}
-			return some, err
-		}
-		if len(some) > 0 && (len(some) == client.MaxBatch || size+r.size() > maxBatchBytes || !r.sameOptions(&some[0])) {
-			*next = []inputMessage{r}
-			return some, nil
-		}
-		some, size = append(some, r), size+r.size()
-	}
-}
-
-// sendRequests sends requests in order. If the service rejects a batch, its messages are sent one by one, up to the message that
-// caused the rejection.
+// sendRequests sends requests in order. If the service rejects a wide request, it is sent in parts. If it rejects
+// another batch, its messages are sent one by one, up to the message that caused the rejection.
 func (s *sender) sendRequests(ctx context.Context, all [][]inputMessage) error {
 	if len(all) == 0 {
 		return nil
@@ -229,14 +219,21 @@ func (s *sender) sendRequests(ctx context.Context, all [][]inputMessage) error {
 		if err := ctx.Err(); err != nil { // the last message may be incomplete, if the user was still typing it
 			return s.failureAt(some, err, true)
 		}
+		begun := time.Now()
 		result, err := s.send(ctx, some)
+		s.batch.noteDuration(time.Since(begun))
 		if err == nil {
-			s.noteDuplicates(ctx, some, result)
-			s.sent += len(some)
+			stored := len(result.IDs)
+			s.noteDuplicates(ctx, some[:stored], result)
+			s.sent += stored
 			if err := s.print(result); err != nil {
 				return err
 			}
 			s.progress.update()
+			if stored < len(some) { // the earlier run has stored neither this request nor a later one
+				s.repeating = false
+				return s.sendRequests(ctx, slices.Concat([][]inputMessage{some[stored:]}, all[i+1:]))
+			}
 			continue
 		}
 		if s.bookmark != nil && needsNewSession(err) { // requests are sent one by one, so no later one is stored either
@@ -245,8 +242,12 @@ func (s *sender) sendRequests(ctx context.Context, all [][]inputMessage) error {
 			}
 			return s.sendRequests(ctx, all[i:])
 		}
-		if s.repeating && refusedForGood(err) && !refusesDelays(some, err) {
+		if s.repeating && refusedForGood(err) {
 			return s.bookmark.repetitionRefused(some, s.explainSize(ctx, some, err))
+		}
+		if !s.repeating && isWide(some) && wasRefused(err) {
+			s.batch.narrow()
+			return s.sendRequests(ctx, slices.Concat(partsOf(some), all[i+1:]))
 		}
 		if len(some) > 1 && s.shouldSplitBatch(err) {
 			return s.sendRequests(ctx, slices.Concat(slices.Collect(slices.Chunk(some, 1)), all[i+1:]))
@@ -289,15 +290,12 @@ func (s *sender) explainSize(ctx context.Context, some []inputMessage, err error
 // shouldSplitBatch reports whether the service may have rejected a batch because of one message, and has stored nothing of it. With
 // a bookmark, the next run repeats a batch that got a temporary error, so that batch is not split.
 func (s *sender) shouldSplitBatch(err error) bool {
-	return errors.As(err, new(*client.Error)) && client.OutcomeOf(err) == client.NotStored && (s.bookmark == nil || !client.Temporary(err))
+	return wasRefused(err) && (s.bookmark == nil || !client.Temporary(err))
 }
 
-// refusesDelays reports whether a service has refused a request because it takes only one delay for all messages. It
-// has then refused that request in an earlier run too.
-func refusesDelays(some []inputMessage, err error) bool {
-	refusal, ok := errors.AsType[*client.Error](err)
-	differs := func(m inputMessage) bool { return m.delay != some[0].delay || !m.due.Equal(some[0].due) }
-	return ok && refusal.Reason == api.ErrParameterBatch("").Reason && slices.ContainsFunc(some, differs)
+// wasRefused reports whether the service has rejected a request, and no attempt of this run has stored it.
+func wasRefused(err error) bool {
+	return errors.As(err, new(*client.Error)) && client.OutcomeOf(err) == client.NotStored
 }
 
 // refusedForGood reports whether this run has certainly not stored a request, and a retry would fail too.
@@ -311,18 +309,19 @@ type sentView struct {
 	Duplicate bool   `json:"duplicate,omitempty"` // the message was not stored, and ID is that of its original
 }
 
-func (s *sender) print(result client.SendResult) (err error) {
+func (s *sender) print(result client.SendResult) error {
 	if s.quiet {
 		return nil
 	}
+	var lines bytes.Buffer // never fails
 	for i, id := range result.IDs {
 		if s.config.JSON {
-			err = errors.Join(err, output.JSONLine(s.config.Stdout, sentView{id, slices.Contains(result.DuplicateIndexes, i)}))
+			_ = output.JSONLine(&lines, sentView{id, slices.Contains(result.DuplicateIndexes, i)})
 		} else {
-			_, werr := fmt.Fprintln(s.config.Stdout, s.config.shownID(id))
-			err = errors.Join(err, werr)
+			fmt.Fprintln(&lines, s.config.shownID(id))
 		}
 	}
+	_, err := lines.WriteTo(s.config.Stdout)
 	return err
 }
 

@@ -63,10 +63,14 @@ func (p *peekOptions) unwrapAdvice(found []client.PeekedMessage) string {
 	return "found inside SNS envelopes; " + unwrapForJobs
 }
 
+func isTruncatedEnvelope(m client.PeekedMessage) bool {
+	return len(m.Body) < m.Size && api.MayBeEnvelope([]byte(m.Body))
+}
+
 // completeEnvelopes fetches the rest of each truncated body that may be an envelope. A body stays truncated if that fails.
 func completeEnvelopes(ctx context.Context, q *client.Queue, list []client.PeekedMessage) {
 	for i, m := range list {
-		if len(m.Body) >= m.Size || !api.MayBeEnvelope([]byte(m.Body)) {
+		if !isTruncatedEnvelope(m) {
 			continue
 		}
 		page, err := q.Peek(ctx, client.PeekOptions{State: client.StateAll, Position: m.Position, Max: 1})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -220,14 +221,17 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 	shards := map[uint8]bool{} // in which messages were found
 	begun := false             // a page has been returned, so Position says where to continue
 	for left := p.max; left > 0; {
-		p.Max = min(left, client.MaxBatch)
+		p.Max = min(left, client.MaxWide)
 		page, err := q.Peek(ctx, p.PeekOptions)
 		if err != nil {
 			failed = err
 			break
 		}
+		if p.MaxBody > 0 && slices.ContainsFunc(page.Messages, isTruncatedEnvelope) {
+			p.MaxBody = 0
+			continue // read this page again, and all later ones, with whole bodies
+		}
 		begun = true
-		completeEnvelopes(ctx, q, page.Messages)
 		if advice == "" {
 			advice = p.unwrapAdvice(page.Messages)
 		}

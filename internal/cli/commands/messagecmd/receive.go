@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -101,11 +102,11 @@ func Receive(a *app.App) *cobra.Command {
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			r.table = receiveTable{ids: shownIDs(ctx, a, c, api.MsgID.UUID), whole: r.delete}
-			q := c.Queue(args[0])
+			run := r.run
 			if r.follow {
-				return r.runFollow(ctx, a, q)
+				run = r.runFollow
 			}
-			return r.run(ctx, a, q)
+			return interrupt.CatchBrokenPipe(func() error { return run(ctx, a, c.Queue(args[0])) })
 		})
 	}
 	return cmd
@@ -117,6 +118,7 @@ type receiveOptions struct {
 	delete, bodies bool
 	raw, null      bool // output formats that print only bodies
 	table          receiveTable
+	size           receiveSize
 
 	follow      bool
 	command     string
@@ -186,9 +188,9 @@ func (r *receiveOptions) runFollow(ctx context.Context, a *app.App, q *client.Qu
 	}
 	silent := false
 	for got := 0; r.max == 0 || got < r.max; {
-		limit := client.MaxBatch
+		limit := math.MaxInt
 		if r.max > 0 {
-			limit = min(r.max-got, limit)
+			limit = r.max - got
 		}
 		n, err := r.receiveBatch(ctx, a, q, limit, r.wait)
 		got += n
@@ -214,7 +216,7 @@ func (r *receiveOptions) runFollow(ctx context.Context, a *app.App, q *client.Qu
 // run receives up to --limit messages in batches. Only the first request waits for messages.
 func (r *receiveOptions) run(ctx context.Context, a *app.App, q *client.Queue) error {
 	for got, wait := 0, r.wait; got < r.max; wait = 0 {
-		n, err := r.receiveBatch(ctx, a, q, min(r.max-got, client.MaxBatch), wait)
+		n, err := r.receiveBatch(ctx, a, q, r.max-got, wait)
 		if errors.Is(err, client.ErrNoMessage) && got > 0 {
 			return nil
 		}
@@ -224,21 +226,6 @@ func (r *receiveOptions) run(ctx context.Context, a *app.App, q *client.Queue) e
 		got += n
 	}
 	return nil
-}
-
-// receiveBatch receives up to limit messages, prints them, and deletes them if --delete is set. It returns their number.
-func (r *receiveOptions) receiveBatch(
-	ctx context.Context, a *app.App, q *client.Queue, limit int, wait time.Duration,
-) (int, error) {
-	messages, err := q.ReceiveWith(ctx, client.ReceiveOptions{Max: limit, Wait: wait, Visibility: r.lock})
-	if err != nil {
-		return 0, err
-	}
-	if err := r.print(a, messages); err != nil {
-		_ = q.BatchRelease(ctx, handlesOf(messages)) // they were not printed; if the release fails, they become visible when their locks expire
-		return 0, err
-	}
-	return len(messages), r.ack(ctx, q, messages)
 }
 
 // messageView is the JSON form of a message.
@@ -301,16 +288,6 @@ func (r *receiveOptions) print(a *app.App, messages []client.Message) error {
 		}
 	}
 	return nil
-}
-
-func (r receiveOptions) ack(ctx context.Context, q *client.Queue, messages []client.Message) error {
-	if !r.delete {
-		return nil
-	}
-	if len(messages) == 1 {
-		return q.Delete(ctx, messages[0].Handle)
-	}
-	return q.BatchDelete(ctx, handlesOf(messages))
 }
 
 func handlesOf(messages []client.Message) []string {

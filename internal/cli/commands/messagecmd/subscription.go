@@ -77,7 +77,7 @@ func (p *peekOptions) showSubscription(ctx context.Context, a *app.App, t *clien
 	listing := client.NewListing(&p.PeekOptions)
 	left := p.max
 	for more := true; more && left > 0; {
-		p.Max = min(left, client.MaxBatch)
+		p.Max = min(left, client.MaxWide)
 		page, err := t.Peek(ctx, name, p.PeekOptions)
 		if err != nil {
 			return err
