@@ -305,7 +305,8 @@ type ReplayStatus struct {
 
 	// Total counts the messages of the history that the replay goes through, whether or not the filters accept them.
 	Total int64 `json:"total"`
-	// Remaining counts those that are not read yet, or wait for their delivery. A cancelled replay has skipped them.
+	// Remaining counts those that are not read yet, or wait for their delivery. A cancelled replay has skipped them,
+	// and does not count the pushes that were under way.
 	Remaining int64 `json:"remaining"`
 	Accepted  int64 `json:"accepted"` // by the subscription's filters, so far
 	Missed    int64 `json:"missed"`   // they expired or were deleted before their delivery, or were unreadable

@@ -17,6 +17,7 @@ func (m *maker) level10() {
 		f.failedMessages() // its shard records the times of the failures
 		f.waitingRetries()
 		f.replayThatSkipsAGroup()
+		f.replayCancelledDuringAPush()
 		f.repairedEndpoint()
 		f.timedSessionsOfQueue()
 		f.timedSessionsOfTopic()
@@ -85,6 +86,17 @@ func (f *features) replayThatSkipsAGroup() {
 	resume.Only = "code"
 	f.use(resume, "0")
 	f.useReceive(queue, newInQueue, "stays")
+}
+
+// replayCancelledDuringAPush leaves a cancelled replay that has skipped nothing, because an agent had its only message.
+func (f *features) replayCancelledDuringAPush() {
+	topic, id, _ := f.replayToAgent("interrupted", client.PushSettings{})
+	_, err := f.c.Agent(topic).Receive(f.ctx, id, client.ReceiveOptions{Max: client.MaxBatch})
+	f.ok(err)
+	_, err = f.c.Topic(topic).CancelReplay(f.ctx, "copy")
+	f.ok(err)
+	status := subscriptionQuery("GetSubscriptionAttributes", topic)
+	f.await(status, `"replayState":"cancelled"`, `"replayRemainingMsgNum":0`)
 }
 
 // repairedEndpoint leaves a subscription with an endpoint's error response in its traces, a retry that a redrive has

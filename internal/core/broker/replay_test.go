@@ -193,7 +193,17 @@ func (r *replayRig) recordAges() {
 
 func (r *replayRig) cancel() {
 	running := r.running()
+	before := r.b.ReplayStatus(replayer)
 	require.Equal(r.t, running, r.do(replayer, &api.Replay{Cancel: true}).Err == nil)
+	if running {
+		skipped := before.Remaining
+		for _, d := range r.inFlight {
+			if r.messageOf(d).replayed && r.b.shards[replayer].RecordsAges() {
+				skipped--
+			}
+		}
+		require.Equal(r.t, skipped, r.b.ReplayStatus(replayer).Remaining, "a push that is under way is not skipped")
+	}
 	r.owed = slices.DeleteFunc(r.owed, func(m replayMessage) bool { return m.replayed })
 	r.inFlight = slices.DeleteFunc(r.inFlight, func(d Delivery) bool { return r.messageOf(d).replayed })
 }

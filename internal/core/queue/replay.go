@@ -116,7 +116,9 @@ func (s *Shard) ArriveResent(outbox bool) (lane int64, seq uint64) {
 	return lane, seq
 }
 
-// CancelReplay stores r, which is the running replay, as cancelled, and deletes the copies that wait. It visits all groups.
+// CancelReplay stores r, which is the running replay, as cancelled, and deletes its undelivered copies. It visits all
+// groups and flights. A copy whose push is under way gets no retry, but it was not skipped: the endpoint may accept it.
+// A shard from before level 10 counts it as skipped.
 func (s *Shard) CancelReplay(r Replay) {
 	var copies []api.Span
 	s.groupsFrom(0, func(g *group) bool {
@@ -125,12 +127,27 @@ func (s *Shard) CancelReplay(r Replay) {
 		}
 		return true
 	})
-	skipped := min(s.DeleteWaiting(copies, r.Outbox), r.Accepted)
+	var underWay uint64
+	if s.RecordsAges() {
+		underWay = s.countHeldCopies()
+	}
+	deleted := s.DeleteWaiting(copies, r.Outbox)
+	skipped := min(deleted-min(underWay, deleted), r.Accepted)
 	r.State = api.ReplayCancelled
 	r.Accepted -= skipped
 	r.Read -= skipped
 	r.Left += skipped
 	s.SetReplay(r)
+}
+
+// countHeldCopies counts the copies that an attempt to push has now.
+func (s *Shard) countHeldCopies() (n uint64) {
+	s.flights.each(func(f *flight) {
+		if g := s.openedGroup(f.lane); g != nil && g.key.Replayed() && f.isHeld(s.now) {
+			n++
+		}
+	})
+	return n
 }
 
 // countExpiredCopies counts n undelivered messages that have expired in a lane as missed, if they are copies.

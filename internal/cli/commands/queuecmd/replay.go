@@ -150,7 +150,7 @@ func cancelReplay(ctx context.Context, a *app.App, t *client.Topic, name string)
 	}
 	err = a.Show(viewOfReplay(replay), nil, [][]string{{"cancelled", name}})
 	fmt.Fprintf(a.Stderr, "messages skipped: %d; the subscription still gets those that were waiting for it apart from "+
-		"the replay, and deliveries that have begun may still arrive\n", replay.Remaining)
+		"the replay, and deliveries that have begun may still arrive, but are not retried\n", replay.Remaining)
 	return err
 }
 
