@@ -49,6 +49,9 @@ type QueueLoad struct {
 	QueueInfo
 	Load
 	Known bool // false: the queue's nodes did not answer in time, and Load is zero
+
+	// DeadShared means that Dead is not 0, and may include the dead letters of other queues or subscriptions.
+	DeadShared bool
 }
 
 // LoadList is one page of queues.
@@ -107,6 +110,8 @@ func (l *LoadList) decode(data []byte) (code int, message, requestID string, err
 						q.SharedBy = s.str()
 					case "paused":
 						q.Paused = s.raw() == "true"
+					case "deadShared":
+						q.DeadShared = s.raw() == "true"
 					default:
 						q.Known = q.Load.member(&s, key) || q.Known
 					}

@@ -133,6 +133,9 @@ type Alarm struct {
 
 	// CurrentValue is the metric's value in the newest sample. It is set only in lists of active alarms, and only if the value is known.
 	CurrentValue *float64 `json:"currentValue,omitempty"`
+	// SilencedUntil is the end of the last silence that covers the alarm now, whether that began before or after the
+	// alarm fired. It is set only in lists of active alarms.
+	SilencedUntil time.Time `json:"silencedUntil,omitzero"`
 }
 
 // SubjectName describes the subject, with the name of its account if that is known.

@@ -32,7 +32,8 @@ type JobSpec struct {
 	Filter Peek    `json:"which,omitzero"`   // only messages that this Peek matches; its start and its maximum are ignored
 	Rate   int     `json:"rate,omitempty"`   // messages per second, for the whole queue; 0: no limit
 
-	// Expected is the number of messages that were ready when an SQS client started the job. It is only shown to clients.
+	// Expected is the number of messages that were ready when the job started. It is only shown to clients. The
+	// router sets it; release 0.9.0 did so only for SQS.
 	Expected int64 `json:"expected,omitempty"`
 
 	// Permitted are the queues and subscriptions to which a redrive without From may return messages: those to which the user who started

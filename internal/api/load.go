@@ -209,6 +209,9 @@ type QueueLoad struct {
 	Load
 	Dead  int64 // messages in its dead-letter queue
 	Known bool  // false: the queue's leader did not reply in time, and the counts are zero
+
+	// DeadShared means that Dead is not 0, and that other queues or subscriptions use the same dead-letter queue.
+	DeadShared bool
 }
 
 // Empty reports whether the queue is known to have no messages, no dead letters and no recent arrivals.

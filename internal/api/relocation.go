@@ -69,6 +69,10 @@ func enumName[T ~uint8](v T, words ...string) string {
 	return words[v-1]
 }
 
+// MoveOntoShard is the reason of a move whose destination has an active shard of the queue already, so that the queue
+// loses a shard as in a merge. It is stored, so it must not change.
+const MoveOntoShard = "an operator asked for a move to a set that already has a shard"
+
 // Verb returns the name under which operators see the relocation.
 func (r *Relocation) Verb() string {
 	switch {
@@ -76,7 +80,7 @@ func (r *Relocation) Verb() string {
 		return "retire"
 	case len(r.To) > len(r.From):
 		return "split"
-	case len(r.To) < len(r.From):
+	case len(r.To) < len(r.From) && r.Reason != MoveOntoShard:
 		return "merge"
 	}
 	return "move"

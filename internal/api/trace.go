@@ -101,6 +101,8 @@ const (
 
 	StepHandlerFailed StepKind = "handlerFailed" // By, Count, Text: the consumer has reported an error
 
+	StepRescheduled StepKind = "rescheduled" // By; Until unless it is due at once: a delayed message got another delay
+
 	StepFiltered  StepKind = "filtered"  // the subscription's filters did not accept it
 	StepUnmatched StepKind = "unmatched" // By: it was published to the topic At, and no subscription got it
 

@@ -63,3 +63,11 @@ func (b *Backend) ResendToSubscription(ctx context.Context, t Target, id api.Msg
 	t.caller.Audit.recordResendToSubscription(&audited, id, err)
 	return err
 }
+
+// CheckResend returns the refusal that ResendToSubscription would return now. It changes nothing.
+func (b *Backend) CheckResend(ctx context.Context, t Target, id api.MsgID) error {
+	if _, err := b.checkReplayAccess(&t); err != nil {
+		return err
+	}
+	return b.unguardedFor(&t).CheckResend(ctx, t.owner, t.name, t.subscription, id)
+}

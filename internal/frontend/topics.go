@@ -73,6 +73,9 @@ type Topics interface {
 	// api.Topic.CheckResend, and with ErrNotInHistory and ErrResendFiltered.
 	ResendToSubscription(ctx context.Context, by api.Caller, owner, topic, name string, id api.MsgID) error
 
+	// CheckResend returns the refusal that ResendToSubscription would return now.
+	CheckResend(ctx context.Context, owner, topic, name string, id api.MsgID) error
+
 	// ListAttempts returns up to limit attempts of a subscription that pushes, the newest first.
 	ListAttempts(
 		ctx context.Context, owner, topic, name string, outcome api.AttemptOutcome, from api.AttemptPosition, limit int,

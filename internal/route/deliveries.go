@@ -103,30 +103,48 @@ func (r *Router) attemptsThere(ctx context.Context, q *api.AttemptQuery) (lists 
 func (r *Router) ResendToSubscription(
 	ctx context.Context, by api.Caller, owner, topicName, name string, id api.MsgID,
 ) error {
-	t, s, err := r.findSubscription(ctx, owner, topicName, name)
+	t, request, err := r.prepareResend(ctx, owner, topicName, name, id)
 	if err != nil {
 		return err
 	}
-	if refusal := t.CheckResend(s); refusal != nil {
-		return refusal
-	}
-	if r.SharedLevel() < api.FeatureDeliveryTools {
-		return api.ErrUpgradePending
-	}
-	position, m, err := r.findInHistory(ctx, t, id)
-	if err != nil {
-		return err
-	}
-	if !topic.NewFilter(s.Subscriber(t)).AcceptsStored(m) {
-		return api.ErrResendFiltered
-	}
-	page := &api.ReplayPage{Resend: true}
-	page.Add(position, m)
-	_, err = r.newRetrier(layout.OfTopic(t)).atTopic(ctx, api.Request{Shard: s.ID.Shard(), Call: page, By: by})
+	request.By = by
+	_, err = r.newRetrier(layout.OfTopic(t)).atTopic(ctx, request)
 	if errors.Is(err, api.ErrQueueNotExist) {
 		return api.ErrSubscriptionNotExist
 	}
 	return err
+}
+
+// CheckResend returns the refusal that ResendToSubscription would return now. It changes nothing.
+func (r *Router) CheckResend(ctx context.Context, owner, topicName, name string, id api.MsgID) error {
+	_, _, err := r.prepareResend(ctx, owner, topicName, name, id)
+	return err
+}
+
+// prepareResend returns the topic, and the request that stores the copy.
+func (r *Router) prepareResend(
+	ctx context.Context, owner, topicName, name string, id api.MsgID,
+) (_ *api.Topic, none api.Request, _ error) {
+	t, s, err := r.findSubscription(ctx, owner, topicName, name)
+	if err != nil {
+		return nil, none, err
+	}
+	if refusal := t.CheckResend(s); refusal != nil {
+		return nil, none, refusal
+	}
+	if r.SharedLevel() < api.FeatureDeliveryTools {
+		return nil, none, api.ErrUpgradePending
+	}
+	position, m, err := r.findInHistory(ctx, t, id)
+	if err != nil {
+		return nil, none, err
+	}
+	if !topic.NewFilter(s.Subscriber(t)).AcceptsStored(m) {
+		return nil, none, api.ErrResendFiltered
+	}
+	page := &api.ReplayPage{Resend: true}
+	page.Add(position, m)
+	return t, api.Request{Shard: s.ID.Shard(), Call: page}, nil
 }
 
 // findInHistory returns a message of a topic's history with its position.

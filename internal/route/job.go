@@ -18,6 +18,9 @@ func (c *call) job(ctx context.Context, t *retrier, ask *api.Job) (*api.Reply, e
 		if err == nil {
 			err = checkNoJobRuns(ctx, t, ask.ID)
 		}
+		if err == nil {
+			order.Expected, err = countReady(ctx, t)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -49,6 +52,18 @@ func checkNoJobRuns(ctx context.Context, t *retrier, id uint64) error {
 		return api.ErrJobRunning
 	}
 	return err
+}
+
+// countReady returns the number of ready messages in all shards.
+func countReady(ctx context.Context, t *retrier) (n int64, err error) {
+	err = t.each(ctx, func(shard api.Shard) error {
+		reply, err := t.ask(ctx, shard, api.Request{Call: &api.Status{}})
+		if err == nil {
+			n += reply.Status.Active
+		}
+		return err
+	})
+	return n, err
 }
 
 // jobParts sends a call to every shard and returns their answers. It stops at the first failure.

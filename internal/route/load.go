@@ -46,6 +46,7 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o api.LoadQuery) 
 			if !deadLoad.Known && slices.ContainsFunc(dead.Shards, table.OnLostSet) { // as in QueueAttributes
 				one.Dead = max(new(r.cfg.LastCounts(dead.Shards...)).Messages(), 1)
 			}
+			one.DeadShared = one.Dead > 0 && table.CountDeadLetterSources(dead.ID) > 1
 			if !counted[dead.ID] {
 				counted[dead.ID] = true
 				list.Sum.Dead += one.Dead

@@ -42,6 +42,7 @@ type Table interface {
 	CountResources(owner string, limit int) int
 	AgentSubscriptions() []*api.Subscription
 	SubscriptionsUsing(dlq api.QueueID) []*api.Subscription
+	CountDeadLetterSources(dlq api.QueueID) int
 
 	TaskSet(api.ShardID) (api.SetID, bool)     // the set that still has to apply a metadata change to the shard
 	Relocation(of api.QueueID) *api.Relocation // of a queue or topic; nil: none is in progress

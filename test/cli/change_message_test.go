@@ -75,6 +75,7 @@ func TestCancelAndRescheduleCommands(t *testing.T) {
 	r.run("message release left " + released)
 	require.Equal(t, "sooner\nreleased\n", r.run("receive left --body")+r.run("receive left --body"))
 	require.Empty(t, r.run("queue peek left --state delayed -o json"))
+	require.Regexp(t, `(?s)sent.*rescheduled[^\n]*delayed until.*rescheduled.*received`, r.run("trace "+sooner))
 }
 
 func TestPauseIsShownWithTheQueue(t *testing.T) {

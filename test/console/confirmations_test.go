@@ -118,12 +118,7 @@ func (s *furnished) replaceObjects() {
 
 // asViewer returns the console for a user who may change nothing.
 func (s *furnished) asViewer() *furnished {
-	s.asOperator(adminapi.ChangeUser.Path, `{"do":"create","user":"viewer"}`)
-	s.asOperator(adminapi.ChangeUser.Path, `{"do":"grant","user":"viewer","grant":{"policy":"viewer"}}`)
-	viewer := *s.testConsole
-	viewer.browser = s.newBrowser()
-	viewer.signIn(s.newKey(`,"user":"viewer"`))
-	return &furnished{&viewer, s.messages}
+	return &furnished{s.userWith(`"policy":"viewer"`), s.messages}
 }
 
 var shownCommand = regexp.MustCompile(`class="copy">(cmq [^<]*)`)

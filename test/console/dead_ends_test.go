@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/iam/policy"
 	"github.com/opencmq/cmq/internal/observe/alarm/runbook"
@@ -211,4 +212,28 @@ func TestFIFOQueueIsSharedUnderADefaultName(t *testing.T) {
 	page := s.postAccepted("access/shares",
 		"do", "share", "kind", "queue", "name", "orders.fifo", "with", "shop", "preset", "producer")
 	require.Contains(t, page, `<td class="wide">orders</td>`)
+}
+
+func TestOneMessageIsDeletedWhileAJobRuns(t *testing.T) {
+	t.Parallel()
+	s := openFurnished(t)
+	id := sentID(t, s.postAccepted("queue/busy/send", "body", "unwanted"))
+	f := s.form("queue/busy/message/"+id, "Delete")
+	s.pressAccepted(s.confirmationIn(f, s.pressAccepted(f)))
+	require.Contains(t, s.page("trace?id="+id), `<li class="deleted">`)
+	require.Contains(t, s.page("queue/busy/jobs"), "job-running")
+}
+
+func TestNewAccountGetsAnAdministratorWithoutTheShell(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	signInWithNewKey := func(page string) *testConsole {
+		printed := regexp.MustCompile(`CMQ_SECRET_ID=(\w+) CMQ_SECRET_KEY=(\w+)`).FindStringSubmatch(page)
+		return s.signedInAs(api.AccessKey{ID: printed[1], Secret: printed[2]})
+	}
+	created := s.postAccepted("access/accounts", "do", "create", "name", "shop")
+	refusal := signInWithNewKey(created).pageWithStatus(http.StatusUnauthorized, "access/shares")
+	require.Contains(t, refusal, "account-admin under Access")
+	f := s.form(s.follow(created, "Create an administrator"), "Create user and key", "user", "lead")
+	require.Contains(t, signInWithNewKey(s.pressAccepted(f)).page("access/shares"), "shop")
 }

@@ -42,6 +42,12 @@ func TestSplitAndMove(t *testing.T) {
 	require.Contains(t, s.page("queue/orders"), "<dd>replica set #1, replica set #3")
 	require.NotContains(t, s.postAccepted(at, "do", "unpin"), "Pinned")
 
+	require.Contains(t, s.postAccepted(at, "do", "move", "from", "3", "to", "1"), "orders: Move<")
+	require.Contains(t, s.postAccepted(at, "do", "merge", "to", "1"), "orders: Merge<")
+	s.postAccepted("new-queue", "name", "lines.fifo", "fifo", "true")
+	require.Contains(t, s.page("cluster/queue/lines.fifo"), `value="split" disabled`)
+	require.NotContains(t, s.page(at), `value="split" disabled`)
+
 	s.confirm("", at, "do", "move", "from", "3", "to", "1", "way", "copying")
 	s.awaitText(at, `<select name="from"><option value="1">replica set #1</option></select>`) // set 1 has both shards
 

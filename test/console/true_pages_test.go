@@ -6,7 +6,9 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/test/support/cluster"
 )
 
 func TestUsageIncludesTheHourOfItsStart(t *testing.T) {
@@ -175,4 +178,107 @@ func TestNewFIFOQueueHasTheDeduplicationThatTheFormShowed(t *testing.T) {
 		settings := s.form("queue/"+name+"/settings", "Review changes")
 		require.Equal(t, choice[1], settings.values().Get("dedupIdOptional"), name)
 	}
+}
+
+func TestTraceShowsEachReschedule(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	s.postAccepted("new-queue", "name", "plain")
+	s.postAccepted("new-queue", "name", "lines.fifo", "fifo", "true")
+	for _, queue := range []string{"plain", "lines.fifo"} {
+		id := sentID(t, s.postAccepted("queue/"+queue+"/send", "body", "x", "group", "g", "delay", "10m"))
+		s.postAccepted("queue/"+queue+"/message/"+id, "change", "reschedule", "delay", "5m")
+		s.postAccepted("queue/"+queue+"/message/"+id, "change", "reschedule", "delay", "1s")
+		_, err := s.client.Queue(queue).Receive(t.Context(), 20*time.Second)
+		require.NoError(t, err)
+		steps := regexp.MustCompile(`(?s)<li class="rescheduled">.*?</li>`).FindAllString(s.page("trace?id="+id), -1)
+		require.Len(t, steps, 2, "%s: becoming due is no reschedule", queue)
+		require.Regexp(t, `(?s)<b>Rescheduled</b>.*delayed until`, steps[0], queue)
+	}
+}
+
+func TestUsageMarksDeletedQueues(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	s.postAccepted("topics", "name", "news")
+	s.postAccepted("new-queue", "name", "orders")
+	s.postAccepted("queue/orders/send", "body", "x")
+	s.confirm("orders", "queue/orders/delete")
+	s.postAccepted("new-queue", "name", "orders")
+	s.postAccepted("topic/news/subscribe", "subscription", "s", "protocol", "queue", "endpoint", "orders")
+	s.postAccepted("topic/news/publish", "body", "x")
+	s.postAccepted("queue/orders/send", "body", "x")
+	page := s.awaitText("usage", `<td>orders <span class="is">deleted</span></td>`)
+	require.Contains(t, page, "<td>orders</td>")
+	require.Len(t, regexp.MustCompile(">deleted<").FindAllString(page, -1), 1)
+}
+
+func TestPublishedMessageShowsItsTags(t *testing.T) {
+	t.Parallel()
+	s := openFurnished(t)
+	id, err := s.client.Topic("t").Publish(t.Context(), "x", client.PublishOptions{Tags: []string{"urgent"}})
+	require.NoError(t, err)
+	require.Contains(t, s.page("topic/t/message/"+id), `<code class="tag">urgent</code>`)
+}
+
+func TestReviewOfAResendLooksForTheMessage(t *testing.T) {
+	t.Parallel()
+	s := openFurnished(t)
+	const disabled = `<button class="main" disabled`
+	review := func(subscription, message string) string {
+		id := path.Base(s.messages[message])
+		return s.postAccepted("topic/t/subscription/"+subscription+"/deliveries", "resend", id)
+	}
+	require.NotContains(t, review("s", "published"), disabled)
+	require.Contains(t, review("s", "ready"), disabled, "the topic has never had this message")
+	require.Contains(t, review("web", "published"), disabled, "the filter rejects it")
+}
+
+func TestRowOfAJobHasItsTotalStartAndFilter(t *testing.T) {
+	t.Parallel()
+	s := openFurnished(t)
+	page := s.page("jobs")
+	require.Contains(t, page, "Ready in the queue at the start: 500.")
+	require.Contains(t, page, "started <time")
+	require.Contains(t, page, "<code>slow</code>")
+	require.NotContains(t, s.userWith(`"policy":"viewer"`).page("jobs"), "slow", "the filter may quote a message")
+}
+
+func TestCommandsHaveTheLabelsOfThePages(t *testing.T) {
+	t.Parallel()
+	binary, err := cluster.Build(t.TempDir())
+	require.NoError(t, err)
+	s := openFurnished(t)
+
+	require.NotContains(t, s.command(binary, "queue", "list"), "all sources")
+	s.postAccepted("new-queue", "name", "mail", "deadLetter", "dead", "receives", "5")
+	list := s.command(binary, "queue", "list")
+	require.Regexp(t, `(?m)^mail .*\(dead letters of all sources\)`, list)
+	require.NotRegexp(t, `(?m)^dead .*all sources`, list)
+
+	s.awaitText("alarms", "queue/busy")
+	alarms := []string{"alarm", "list", "--rule", "any", "--match", "busy"}
+	require.NotContains(t, s.command(binary, alarms...), "silenced")
+	s.postAccepted("alarms/silences", "for", "1h", "match", "busy")
+	require.Contains(t, s.command(binary, alarms...), "silenced after it fired")
+
+	s.postAccepted("queue/mail/send", "body", "x")
+	s.confirm("mail", "queue/mail/delete")
+	s.awaitText("usage", ">deleted<")
+	require.Contains(t, s.command(binary, "usage", "--by", "queue"), "mail (deleted)")
+}
+
+func TestPreviewTellsApartSubscriptionsOnOneHost(t *testing.T) {
+	t.Parallel()
+	s := open(t, enableMonitoring).signInWithBothKeys()
+	s.postAccepted("topics", "name", "news")
+	host := s.endpoint()
+	for _, letter := range []string{"a", "b"} {
+		_, err := s.client.Topic("news").Subscribe(t.Context(), "sns-"+strings.Repeat(letter, 24),
+			client.Subscription{Protocol: "http", Endpoint: host + "/" + letter, NotifyContentFormat: client.FormatSNS})
+		require.NoError(t, err)
+	}
+	page := s.postAccepted("topic/news/publish", "do", "preview")
+	require.Contains(t, page, host+"/a<")
+	require.Contains(t, page, host+"/b<")
 }

@@ -4,12 +4,10 @@ import (
 	"context"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/frontend"
-	"github.com/opencmq/cmq/internal/observe/alarm"
 )
 
 func (v *pageRequest) accountAlarms() (list []api.Alarm, err error) {
@@ -37,17 +35,6 @@ type alarmsPage struct {
 	Kinds []api.ChannelKind
 
 	OfOperators map[uint64]bool // the IDs of the alarms of the operators' rules, if the user is no operator
-}
-
-// SilencedUntil returns the end of the last silence that covers an alarm, or the zero time.
-func (p *alarmsPage) SilencedUntil(a api.Alarm) (until time.Time) {
-	for _, s := range p.Silences {
-		coversRule := !p.OfOperators[a.ID] && (s.Rule == "" || s.Rule == a.Rule)
-		if coversRule && alarm.Selects(s.Account, s.Match, &a.Subject) && s.Until.After(until) {
-			until = s.Until
-		}
-	}
-	return until
 }
 
 // HasRule reports whether the user has a rule with this name.

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"slices"
@@ -66,7 +67,7 @@ type clusterPage struct {
 // setRow describes a replica set as its leader reports it, or as another replica does if no leader has responded.
 type setRow struct {
 	adminapi.Set
-	Behind map[api.NodeID]uint64 // by node, the number of committed entries that its replica is missing
+	Behind map[api.NodeID]uint64 // see adminapi.Set.Lags; 0: unknown
 }
 
 // Bytes returns the size of the set on the disk of the node that reported it, normally the leader.
@@ -123,10 +124,8 @@ func (v *pageRequest) cluster() (err error) {
 				continue
 			}
 			data.Sets[s.Set] = &setRow{s, map[api.NodeID]uint64{}}
-			for _, r := range s.Replicas {
-				if s.Leading && r.Match < s.Committed {
-					data.Sets[s.Set].Behind[r.Node] = s.Committed - r.Match
-				}
+			for node, lag := range s.Lags() {
+				data.Sets[s.Set].Behind[node] = *cmp.Or(lag, new(uint64))
 			}
 		}
 	}

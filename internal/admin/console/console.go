@@ -77,7 +77,6 @@ type Monitor interface {
 	ActiveAlarms() []*api.Alarm
 	CurrentValue(api.Subject, api.Metric) (value float64, known bool)
 	IsDeadLetterQueue(api.QueueID) bool
-	CountDeadLetterSources(api.QueueID) int
 }
 
 // Console is the HTTP handler of the web console.

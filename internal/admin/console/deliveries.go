@@ -98,6 +98,8 @@ func (v *pageRequest) resendToSubscription(t *topicHead, next string) error {
 		Says: []string{v.t("deliveries.resendSays", text)}, Command: t.command("resend") + " " + text,
 		Why: v.CannotResend(t), Harmless: true,
 	}
+	check := func(ctx context.Context, to frontend.Target) error { return v.config.Backend.CheckResend(ctx, to, id) }
+	c.Check = func() string { return v.refusalOf(frontend.SetSubscriptionAttributes, t.SubscriptionPath(), check) }
 	done := "queued"
 	if t.Sub.Push.Paused {
 		c.Says = append(c.Says, v.t("retries.paused"))

@@ -46,7 +46,6 @@ type idleMonitor struct{}
 func (idleMonitor) ActiveAlarms() []*api.Alarm                           { return nil }
 func (idleMonitor) CurrentValue(api.Subject, api.Metric) (float64, bool) { return 0, false }
 func (idleMonitor) IsDeadLetterQueue(api.QueueID) bool                   { return false }
-func (idleMonitor) CountDeadLetterSources(api.QueueID) int               { return 0 }
 
 // TestClusterWithoutAMajority checks that the cluster page still shows which nodes respond, and that it shows the progress of a
 // replica move once there is a majority again.

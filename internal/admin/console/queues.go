@@ -55,10 +55,7 @@ func (v *pageRequest) DeadLettersOf(load api.QueueLoad) int64 {
 
 // SharesDeadLetters reports whether the result of DeadLettersOf may include the dead letters of other sources.
 func (v *pageRequest) SharesDeadLetters(load api.QueueLoad) bool {
-	if load.Queue == nil || load.Dead == 0 || v.IsDeadLetterQueue(load.Queue) {
-		return false
-	}
-	return v.config.Monitor.CountDeadLetterSources(load.Queue.Attributes.DeadLetter.Queue) > 1
+	return load.DeadShared && !v.IsDeadLetterQueue(load.Queue)
 }
 
 func (v *pageRequest) queues() (err error) {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -47,6 +48,29 @@ func (v *pageRequest) Unlisted(kind string) *unlisted {
 	slices.Sort(u.Names)
 	u.Names = slices.Compact(u.Names)
 	return u
+}
+
+// CannotCreate returns why the user may create no queue or topic under any name, or "" if a grant may allow some name.
+func (v *pageRequest) CannotCreate(kind string) string {
+	action := "CreateQueue"
+	if kind == "topic" {
+		action = "CreateTopic"
+	}
+	directory, ok := v.config.Keys.(Directory)
+	if !ok || v.Denied(action, "*") == "" {
+		return ""
+	}
+	for _, g := range directory.Grants(v.User) {
+		name := g.Queue
+		if kind == "topic" {
+			name = g.Topic
+		}
+		// A preset's pattern matches itself as a name. The patterns of a custom policy are not known here.
+		if !g.Preset || v.Denied(action, cmp.Or(name, "any")) == "" {
+			return ""
+		}
+	}
+	return v.t("why.createsNothing", action)
 }
 
 // hiddenQueuePage returns the path of a page that the user may use without seeing the queue's settings, or "".

@@ -77,11 +77,12 @@ func (h *monitoringHandlers) alarmsToAdmin(o alarmOwner, offset, limit int, omit
 	if omit != nil {
 		active = slices.DeleteFunc(active, omit)
 	}
-	out := adminapi.Alarms{Total: len(active), LeftOut: h.Monitor.LeftOut(o.number), Active: []api.Alarm{}, Channels: []api.AlarmChannel{}, Silences: []api.Silence{}}
-	page := active[min(offset, len(active)):]
-	for _, a := range page[:min(limit, len(page))] {
-		out.Active = append(out.Active, h.Monitor.WithCurrentValue(monitor.ShownTo(o.table, o.number, a)))
+	out := adminapi.Alarms{
+		Total: len(active), LeftOut: h.Monitor.LeftOut(o.number),
+		Channels: []api.AlarmChannel{}, Silences: []api.Silence{},
 	}
+	page := active[min(offset, len(active)):]
+	out.Active = h.Monitor.Listed(o.table, o.number, page[:min(limit, len(page))])
 	for _, r := range o.rules() {
 		shown := adminapi.AlarmRule{AlarmRule: *r, AccountName: o.table.AccountName(r.Account)}
 		shown.Name, shown.Channels = api.PlainName(r.Name), api.PlainNames(r.Channels)

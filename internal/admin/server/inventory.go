@@ -170,6 +170,7 @@ func (v *inventory) layout(s meta.Subject, q *api.Queue, r *api.Relocation) admi
 		l.Subscriptions = len(v.table.Subscriptions(api.TopicID(q.ID)))
 		l.SharesBodies = true
 	}
+	l.Keyed = !s.Topic && q.Attributes.Keyed()
 	if q.Attributes.MaxInFlight < api.DefaultMaxInFlight {
 		l.MaxInFlight = q.Attributes.MaxInFlight
 	}

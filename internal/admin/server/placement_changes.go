@@ -124,6 +124,9 @@ func (v *inventory) relocationFor(s meta.Subject, q *api.Queue, c *adminapi.Plac
 			"preparing its storage; try again in a moment", q.Name, api.NameSets(setsOf(q.Shards)))
 	}
 	command.Subject, command.Epoch, command.Why = s, q.Placement.Epoch(), byOperator
+	if c.Do == "move" && command.Way == api.Sealing && len(command.Sets) < len(q.ActiveShards()) {
+		command.Why = api.MoveOntoShard
+	}
 	command.Sets = slices.Sorted(slices.Values(command.Sets)) // new shards are numbered in this order, whether the operator or the node chose the sets
 	r, refusal := v.table.Preview(command)
 	if refusal != nil {

@@ -203,6 +203,8 @@ func (b *usageQuery) result(table *meta.Table) adminapi.Usage {
 		row := adminapi.UsageRow{Time: time.Unix(i.at*int64(b.per/time.Second), 0).UTC(), Account: name.Account}
 		if !b.byAccount {
 			row.Queue, row.Topic, row.Subscription, row.Destination, row.ID = name.Queue, name.Topic, name.Subscription, name.Destination, i.id.String()
+			row.Gone = table.QueueByID(i.id) == nil && table.TopicByID(api.TopicID(i.id)) == nil &&
+				table.SubscriptionByShard(api.SubscriptionID(i.id).Shard()) == nil
 		}
 		sum := rows[row]
 		sum.Add(counts)

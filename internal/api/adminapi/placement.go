@@ -35,6 +35,9 @@ type Layout struct {
 	Relocation  *Relocation `json:"relocation,omitempty"` // in progress, or the relocation that a dry run would start
 	Sets        []api.SetID `json:"sets"`                 // all data sets of the cluster
 
+	// Keyed means that the queue is FIFO, deduplicates or limits its groups, so it cannot be split, merged or sealed.
+	Keyed bool `json:"keyed,omitempty"`
+
 	// Remaining lists the shards that the change must still copy after Relocation. Each repetition of the change starts the next
 	// one.
 	Remaining       []Shard `json:"remaining,omitempty"`

@@ -350,6 +350,26 @@ type Replica struct {
 	State  string `json:"state"`  // probe, replicate, snapshot; empty: this replica does not lead
 }
 
+// LagKnown reports whether the replica has confirmed an entry to this leader. Until then, Match says nothing about its
+// log.
+func (r *Replica) LagKnown() bool { return r.Match > 0 }
+
+// Lags returns, for each replica that may lack committed entries, how many it lacks, or nil if that is unknown. Only a
+// leader has this information.
+func (s *Set) Lags() map[api.NodeID]*uint64 {
+	lags := map[api.NodeID]*uint64{}
+	for _, r := range s.Replicas {
+		switch {
+		case !s.Leading || r.Match >= s.Committed:
+		case r.LagKnown():
+			lags[r.Node] = new(s.Committed - r.Match)
+		default:
+			lags[r.Node] = nil
+		}
+	}
+	return lags
+}
+
 // Scrub has the results of the background check for corruption since the node started.
 type Scrub struct {
 	Passes  uint64 `json:"passes"`  // complete reads of all files

@@ -21,5 +21,7 @@ type UsageRow struct {
 	Subscription string    `json:"subscription,omitempty"`
 	Destination  string    `json:"destination,omitempty"` // of an SNS subscription, whose name is a hash
 	ID           string    `json:"id,omitempty"`          // distinguishes queues, topics or subscriptions that have had the same name
+	// Gone means that the queue, topic or subscription has been deleted.
+	Gone bool `json:"gone,omitempty"`
 	api.Counts
 }

@@ -137,5 +137,11 @@ func (t *Table) SubscriptionsUsing(dlq api.QueueID) []*api.Subscription {
 	return valuesByKey(t.deadLetterUsers, dlq, t.subscriptions)
 }
 
+// CountDeadLetterSources returns how many queues and subscriptions send their dead letters to the queue.
+func (t *Table) CountDeadLetterSources(dlq api.QueueID) int {
+	queues, _ := sortedmap.Get(t.sources, dlq)
+	return len(queues) + lenOf(t.deadLetterUsers, dlq)
+}
+
 // IsDeadLetterQueue reports whether any queue or subscription sends its dead letters to the queue.
 func (t *Table) IsDeadLetterQueue(id api.QueueID) bool { return t.isDeadLetter(id) }

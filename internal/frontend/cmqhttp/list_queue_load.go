@@ -56,6 +56,7 @@ func (c *call) listQueueLoad(ctx context.Context) error {
 		if q.Known {
 			c.out = append(c.out, ',')
 			c.load(q)
+			c.flagIfSet("deadShared", q.DeadShared)
 		}
 		c.out = append(c.out, '}')
 	}

@@ -77,11 +77,6 @@ func (c call) startMessageMoveTask(ctx context.Context, in *startTaskInput) erro
 	if !isDeadLetter {
 		return invalidParameter.With("The source queue must be the dead-letter queue of another queue or of a subscription.")
 	}
-	_, status, err := c.Backend().QueueAttributes(ctx, source.target)
-	if err != nil {
-		return err
-	}
-	spec.Expected = status.Active
 	id := 1 + uint64(rand.Int64N(math.MaxInt64))
 	_, err = c.StartAndWait(c.Backend(), source.target, &api.Job{ID: id, Spec: spec})
 	if errors.Is(err, api.ErrQueueNotExist) {

@@ -205,10 +205,13 @@ func (v *evaluation) held(p pending) time.Duration {
 }
 
 func (v *evaluation) silenced(id *instance) bool {
-	return slices.ContainsFunc(v.Silences, func(s *api.Silence) bool {
-		forAllRules := s.Rule == api.OwnedName(api.OwnerOfName(id.rule), "")
-		return (forAllRules || s.Rule == id.rule) && Selects(s.Account, s.Match, &id.subject)
-	})
+	return slices.ContainsFunc(v.Silences, func(s *api.Silence) bool { return Mutes(s, id.rule, &id.subject) })
+}
+
+// Mutes reports whether a silence covers the alarm of a rule, given by its stored name, for a subject.
+func Mutes(s *api.Silence, rule string, subject *api.Subject) bool {
+	forAllRules := s.Rule == api.OwnedName(api.OwnerOfName(rule), "")
+	return (forAllRules || s.Rule == rule) && Selects(s.Account, s.Match, subject)
 }
 
 func beyond(r *api.AlarmRule, value, limit float64) bool {

@@ -2,6 +2,8 @@ package monitor
 
 import (
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/observe/alarm"
 	"github.com/opencmq/cmq/internal/observe/history"
 )
 
@@ -52,13 +54,25 @@ func (m *Monitor) LastCounts(shards ...api.Shard) (sum api.Load) {
 	return sum
 }
 
-// WithCurrentValue returns the alarm with its CurrentValue. A countdown that has stopped has no value.
-func (m *Monitor) WithCurrentValue(a api.Alarm) api.Alarm {
-	value, known := m.CurrentValue(a.Subject, a.Metric)
-	if known && (value != 0 || a.Metric.Info().Rollup != api.RollupSoonest) {
-		a.CurrentValue = &value
+// Listed returns active alarms as ShownTo does, with CurrentValue and SilencedUntil. A countdown that has stopped has
+// no value.
+func (m *Monitor) Listed(table *meta.Table, owner string, active []*api.Alarm) []api.Alarm {
+	silences := table.Silences(m.cfg.Clock.Now())
+	list := make([]api.Alarm, 0, len(active))
+	for _, stored := range active {
+		a := ShownTo(table, owner, stored)
+		value, known := m.CurrentValue(a.Subject, a.Metric)
+		if known && (value != 0 || a.Metric.Info().Rollup != api.RollupSoonest) {
+			a.CurrentValue = &value
+		}
+		for _, s := range silences {
+			if s.Until.After(a.SilencedUntil) && alarm.Mutes(s, stored.Rule, &stored.Subject) {
+				a.SilencedUntil = s.Until
+			}
+		}
+		list = append(list, a)
 	}
-	return a
+	return list
 }
 
 // ActiveAlarms lists the alarms of all accounts and of the cluster, in the order of ByUrgency. It reads this node's copy of the
@@ -77,10 +91,4 @@ func (m *Monitor) ActiveAlarms() []*api.Alarm {
 // IsDeadLetterQueue reports whether a queue or a subscription uses the queue as its dead-letter queue.
 func (m *Monitor) IsDeadLetterQueue(id api.QueueID) bool {
 	return m.cfg.Meta.Table().IsDeadLetterQueue(id)
-}
-
-// CountDeadLetterSources returns how many queues and subscriptions send their dead letters to the queue.
-func (m *Monitor) CountDeadLetterSources(id api.QueueID) int {
-	table := m.cfg.Meta.Table()
-	return len(table.Sources(id)) + len(table.SubscriptionsUsing(id))
 }

@@ -106,12 +106,9 @@ func subscriptionOf(table *meta.Table, s api.Subject) *api.Subscription {
 }
 
 // Alarms implements frontend.Monitoring.
-func (m *Monitor) Alarms(_ context.Context, owner string) (list []api.Alarm, err error) {
+func (m *Monitor) Alarms(_ context.Context, owner string) ([]api.Alarm, error) {
 	table := m.cfg.Meta.Table()
-	for _, a := range ActiveOf(table, owner) {
-		list = append(list, m.WithCurrentValue(ShownTo(table, owner, a)))
-	}
-	return list, nil
+	return m.Listed(table, owner, ActiveOf(table, owner)), nil
 }
 
 // ByUrgency lists the active alarms of the cluster's rules: critical ones first, then the newest.

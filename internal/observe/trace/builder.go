@@ -54,8 +54,8 @@ var eventEffects = [event.KindEnd]struct {
 	event.Committed:   {step: api.StepCommitted, state: api.StateReady},
 	event.Arrived:     {step: api.StepArrived, state: api.StateDelayed},
 	event.Folded:      {state: api.StateDeleted},
-	event.Requeued:    {state: api.StateDelayed},
-	event.Rescheduled: {state: api.StateDelayed},
+	event.Requeued:    {step: api.StepRescheduled, state: api.StateDelayed},
+	event.Rescheduled: {step: api.StepRescheduled, state: api.StateDelayed},
 	event.Queried:     {step: api.StepQueried, state: api.StatePrepared},
 	event.RolledBack:  {step: api.StepRolledBack, state: api.StateRolledBack},
 	event.Received:    {step: api.StepReceived, state: api.StateLocked},
@@ -150,6 +150,14 @@ func (s *builder) apply(p *placement, f *MessageEvent, now int64) {
 		step.Time, step.Until = f.Until, 0
 		if f.Until < f.Time { // another caller's request merely noticed that the lock had expired
 			step.By = api.CallerInfo{}
+		}
+	case event.Requeued, event.Rescheduled:
+		if f.By == "" && f.Until == 0 { // the leader has put a message that became due into its group
+			return
+		}
+		step.Count = 0 // see Event.SetSlot
+		if f.Until <= f.Time {
+			step.Until = 0
 		}
 	case event.Filtered:
 		step.Rejecting = [2]api.ShardID{api.ShardID(f.Lane), f.Other}

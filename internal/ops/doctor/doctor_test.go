@@ -484,6 +484,10 @@ func TestFindingsOfARunningNode(t *testing.T) {
 		"lagging": {"", "", func(_ *adminapi.State, t *adminapi.Set) {
 			t.Last, t.Committed, t.Applied, t.Replicas[0].Match = 1e6, 1e6, 1e6, 1e6
 		}, Warning, "node 3 is 999900 log entries behind the leader (replication state: replicate)", ""},
+		"unknown to a new leader": {"", "", func(_ *adminapi.State, t *adminapi.Set) {
+			t.Last, t.Committed, t.Applied, t.Replicas[0].Match = 1e6, 1e6, 1e6, 1e6
+			t.Replicas[1].Match = 0
+		}, Warning, "node 3 has confirmed no log entry to this leader", ""},
 		"a follower does not judge others": {"", "", func(_ *adminapi.State, t *adminapi.Set) {
 			t.Leading, t.Leader, t.Replicas[1] = false, 2, adminapi.Replica{Node: 3}
 		}, "", "", ""},

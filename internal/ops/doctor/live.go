@@ -436,7 +436,14 @@ func judgeReplicas(subject string, s *adminapi.State, t *adminapi.Set) (list []F
 			continue
 		}
 		if lag := max(t.Last, r.Match) - r.Match; lag > maxLagEntries {
-			list = append(list, Finding{Warning, subject, fmt.Sprintf("the replica on node %d is %d log entries behind the leader (replication state: %s)", r.Node, lag, r.State),
+			what := fmt.Sprintf("the replica on node %d is %d log entries behind the leader (replication state: %s)",
+				r.Node, lag, r.State)
+			if !r.LagKnown() {
+				what = fmt.Sprintf(
+					"the replica on node %d has confirmed no log entry to this leader (replication state: %s)",
+					r.Node, r.State)
+			}
+			list = append(list, Finding{Warning, subject, what,
 				"Until that replica has caught up, the replica set has in effect one replica fewer.",
 				fmt.Sprintf("If the lag is shrinking, wait. Otherwise check the disk, CPU load and network of node %d.", r.Node)})
 		}

@@ -133,6 +133,9 @@ func showUsage(a *app.App, u adminapi.Usage, book *priceBook, accounts bool) err
 			kind, name := nameOfUsage(&r)
 			if a.Output != "csv" {
 				name = api.WithDestination(name, r.Destination)
+				if r.Gone {
+					name += " (deleted)"
+				}
 			}
 			row = append(row, kind, name)
 		}

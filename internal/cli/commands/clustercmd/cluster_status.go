@@ -63,11 +63,11 @@ type nodeStatus struct {
 
 // setStatus is a replica set as its leader sees it.
 type setStatus struct {
-	Set    api.SetID             `json:"set"`
-	Leader api.NodeID            `json:"leader"` // 0: none is known
-	Nodes  []api.NodeID          `json:"nodes"`
-	Behind map[api.NodeID]uint64 `json:"behind"` // the number of log entries that each replica is missing; replicas that are up to date are omitted
-	Bytes  int64                 `json:"bytes"`  // on the leader's disk
+	Set    api.SetID              `json:"set"`
+	Leader api.NodeID             `json:"leader"` // 0: none is known
+	Nodes  []api.NodeID           `json:"nodes"`
+	Behind map[api.NodeID]*uint64 `json:"behind"` // see adminapi.Set.Lags
+	Bytes  int64                  `json:"bytes"`  // on the leader's disk
 }
 
 func clusterStatusCommand(a *app.App) *cobra.Command {
@@ -161,13 +161,9 @@ func buildClusterView(l *doctor.ClusterView) *clusterView {
 }
 
 func setStatusOf(t *adminapi.Set) setStatus {
-	s := setStatus{Set: t.Set, Leader: t.Leader, Nodes: t.Voters, Behind: map[api.NodeID]uint64{}, Bytes: t.LogBytes + t.ArchiveBytes}
-	for _, r := range t.Replicas {
-		if t.Leading && r.Match < t.Committed {
-			s.Behind[r.Node] = t.Committed - r.Match
-		}
+	return setStatus{
+		Set: t.Set, Leader: t.Leader, Nodes: t.Voters, Behind: t.Lags(), Bytes: t.LogBytes + t.ArchiveBytes,
 	}
-	return s
 }
 
 func nodeStatusOf(a *doctor.NodeAnswer) nodeStatus {
@@ -322,8 +318,10 @@ func (s *setStatus) leader() string {
 func (s *setStatus) lagText() string {
 	var list []string
 	for _, id := range s.Nodes {
-		if n := s.Behind[id]; n > 0 {
-			list = append(list, fmt.Sprintf("node %d by %d log entries", id, n))
+		if n, behind := s.Behind[id]; n != nil {
+			list = append(list, fmt.Sprintf("node %d by %d log entries", id, *n))
+		} else if behind {
+			list = append(list, fmt.Sprintf("node %d by an unknown number of log entries", id))
 		}
 	}
 	return strings.Join(list, ", ")

@@ -191,7 +191,10 @@ var (
 	countLabels = map[string]string{
 		"received": "delivery ", "handlerFailed": "delivery ", "pushing": "attempt ", "queried": "query ",
 	}
-	untilLabels   = map[string]string{"sent": "delayed until ", "arrived": "delayed until ", "pushFailed": "next attempt at "}
+	untilLabels = map[string]string{
+		"sent": "delayed until ", "arrived": "delayed until ", "rescheduled": "delayed until ",
+		"pushFailed": "next attempt at ",
+	}
 	relatedLabels = map[string]string{"sent": "copy of dead letter ", "deleted": "resent as message "}
 	traceReasons  = map[string]string{
 		"maxReceiveCount": "received too often", "maxTimeToLive": "not deleted in time", "consumer": "rejected by a consumer", "job": "by a job",

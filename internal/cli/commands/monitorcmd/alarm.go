@@ -207,15 +207,20 @@ func alarmNotes(a *app.App, all *adminapi.Alarms) {
 }
 
 func alarmNote(one *api.Alarm) string {
+	var notes []string
+	switch {
+	case one.Silenced:
+		notes = append(notes, "silenced")
+	case !one.SilencedUntil.IsZero():
+		notes = append(notes, "silenced after it fired")
+	}
 	switch {
 	case one.Comment != "":
-		return "acknowledged: " + output.OneLine(one.Comment, 60)
+		notes = append(notes, "acknowledged: "+output.OneLine(one.Comment, 60))
 	case !one.Acknowledged.IsZero():
-		return "acknowledged"
-	case one.Silenced:
-		return "silenced"
+		notes = append(notes, "acknowledged")
 	}
-	return ""
+	return strings.Join(notes, "; ")
 }
 
 func alarmHistory(a *app.App) *cobra.Command {

@@ -98,6 +98,9 @@ func loadTable(queues []client.QueueLoad) string {
 			if queues[i-1].Paused {
 				id += "  (paused)"
 			}
+			if queues[i-1].DeadShared {
+				id += "  (dead letters of all sources)"
+			}
 		}
 		out.WriteString(row[0])
 		out.WriteString(strings.Repeat(" ", longest-utf8.RuneCountInString(row[0])))
@@ -162,6 +165,8 @@ func namesOnly(ctx context.Context, c *client.Client, search string, limit int) 
 type loadView struct {
 	queueView
 	*countsView // nil: not known
+
+	DeadShared bool `json:"deadShared,omitempty"`
 }
 
 type countsView struct {
@@ -178,7 +183,7 @@ type countsView struct {
 }
 
 func viewOfLoad(q client.QueueLoad) loadView {
-	v := loadView{queueView: viewOfQueue(q.QueueInfo)}
+	v := loadView{queueView: viewOfQueue(q.QueueInfo), DeadShared: q.DeadShared}
 	if q.Known {
 		v.countsView = viewOfCounts(&q.Load)
 	}
