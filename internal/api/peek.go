@@ -1,9 +1,10 @@
 package api
 
 import (
+	"bytes"
 	"errors"
-	"fmt"
 	"slices"
+	"strconv"
 )
 
 // Peek reads messages without changing them (a linearizable read). Reply: Messages; Payload is a PeekResult.
@@ -231,6 +232,9 @@ type PeekedMessage struct {
 	// a message that a job has moved, Message.Enqueued is earlier.
 	Arrived int64 `json:"arrived,omitempty"`
 
+	// Group is set with Peek.Remaining, which omits the group id. Leaders of release 0.9.0 do not set it.
+	Group GroupKey `json:"group,omitempty"`
+
 	Arrival Position `json:"arrival,omitzero"` // see Peek.ByArrival
 
 	// MayMove is set, with Peek.Checkpoint, if a later page may have the message again, at a new position.
@@ -263,18 +267,32 @@ type Position struct {
 
 // MarshalText implements encoding.TextMarshaler.
 func (p Position) MarshalText() ([]byte, error) {
-	return fmt.Appendf(nil, "%d-%d-%d", p.Ordinal, p.Lane, p.Seq), nil
+	return p.AppendText(make([]byte, 0, maxPositionText))
+}
+
+// maxPositionText is the length of the longest position: three numbers and two hyphens.
+const maxPositionText = 3 + 20 + 20 + 2
+
+// AppendText implements encoding.TextAppender.
+func (p Position) AppendText(b []byte) ([]byte, error) {
+	b = strconv.AppendUint(b, uint64(p.Ordinal), 10)
+	b = strconv.AppendInt(append(b, '-'), p.Lane, 10)
+	return strconv.AppendUint(append(b, '-'), p.Seq, 10), nil
 }
 
 var errPosition = errors.New("this is not a valid position in a queue; use a position that an earlier peek returned")
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (p *Position) UnmarshalText(text []byte) error {
-	var read Position
-	if _, err := fmt.Sscanf(string(text), "%d-%d-%d", &read.Ordinal, &read.Lane, &read.Seq); err != nil {
-		return errPosition
-	}
-	if again, _ := read.MarshalText(); string(again) != string(text) || read.Ordinal >= MaxShards || read.Lane < 0 {
+	first, rest, _ := bytes.Cut(text, []byte("-"))
+	second, third, _ := bytes.Cut(rest, []byte("-"))
+	// The comparison with the position's own text finds all errors of syntax and range.
+	ordinal, _ := strconv.ParseUint(string(first), 10, 8)
+	lane, _ := strconv.ParseInt(string(second), 10, 64)
+	seq, _ := strconv.ParseUint(string(third), 10, 64)
+	read := Position{Ordinal: uint8(ordinal), Lane: lane, Seq: seq}
+	again, _ := read.AppendText(make([]byte, 0, maxPositionText))
+	if !bytes.Equal(again, text) || read.Ordinal >= MaxShards {
 		return errPosition
 	}
 	*p = read

@@ -13,6 +13,7 @@ func TestPosition(t *testing.T) {
 	var got Position
 	require.NoError(t, got.UnmarshalText(text))
 	require.Equal(t, want, got)
+	require.Equal(t, "127-1700000000000-18446744073709551615", string(text))
 	for _, wrong := range []string{"", "1", "1-2", "1-2-3-4", "1-2-3 ", " 1-2-3", "01-2-3", "+1-2-3", "128-2-3", "300-2-3", "1--2-3", "1-2-18446744073709551616", "a-b-c"} {
 		require.Error(t, got.UnmarshalText([]byte(wrong)), wrong)
 	}

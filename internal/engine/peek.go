@@ -48,6 +48,11 @@ func (l *peekState) timesInBodies() bool {
 	return l.hasForeignMessages && (l.request.Since != 0 || l.request.Until != 0)
 }
 
+// filters reports whether the peek may leave out messages that are in the requested state.
+func (l *peekState) filters() bool {
+	return l.request.Searches() || l.request.Since != 0 || l.request.Until != 0
+}
+
 // findsOne reports whether the peek ends at the first message with the requested id.
 func (l *peekState) findsOne() bool { return l.request.ID != 0 && !l.repeatsIDs }
 
@@ -105,9 +110,9 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 			if l.outbox {
 				l.request.State = outboxState(l.request.State)
 			}
-			l.view = m.viewOfPeek(shard, &l.request, l.from())
+			l.view = m.viewOfPeek(shard, l, l.from())
 			l.viewFrom = func(from *command.LaneSeq) (view *broker.View) {
-				m.cfg.Exec(func() { view = m.viewOfPeek(shard, &l.request, from) })
+				m.cfg.Exec(func() { view = m.viewOfPeek(shard, l, from) })
 				return view
 			}
 			if ask.Checkpoint != "" {
@@ -133,12 +138,15 @@ func outboxState(s api.State) api.State {
 }
 
 // viewOfPeek returns the view that a peek scans, or nil if the shard is gone.
-func (m *Machine) viewOfPeek(shard api.ShardID, ask *api.Peek, from *command.LaneSeq) *broker.View {
+func (m *Machine) viewOfPeek(shard api.ShardID, l *peekState, from *command.LaneSeq) *broker.View {
+	ask := &l.request
 	switch {
 	case !m.b.Has(shard):
 		return nil
 	case ask.GroupID != nil:
 		return m.b.GroupView(shard, m.now, ask, from)
+	case !ask.Back && !l.filters(): // the message after the page tells where the next page begins
+		return m.b.ShortView(shard, m.now, ask.State, from, l.maxMessages+1)
 	}
 	return m.b.View(shard, m.now, ask.State, from, ask.Back)
 }
@@ -194,7 +202,7 @@ func (l *peekState) answer(r *Result) {
 func (m *Machine) viewAt(shard api.ShardID, at command.LaneSeq) (view *broker.View) {
 	m.cfg.Exec(func() {
 		if m.b.Has(shard) {
-			view = m.b.View(shard, m.now, api.StateAll, &at, false)
+			view = m.b.ShortView(shard, m.now, api.StateAll, &at, 1)
 		}
 	})
 	return view

@@ -30,7 +30,7 @@ func (br *bodyReader) readPeek(r *Result) {
 		return
 	}
 	w := scanCursor{back: l.request.Back}
-	listed := firstRuns
+	listed := max(firstRuns, l.maxMessages+1)
 	if w.back { // a merge needs all runs
 		listed = searchRuns
 	}
@@ -190,30 +190,54 @@ func (w *scanCursor) at() *command.LaneSeq {
 	case w.merge != nil:
 		return w.merge.arrivalOf(&w.runs[0], w.runs[0].N-1).position()
 	}
-	at := w.position(0)
+	at := w.position(&w.runs[0], 0)
 	return &at
 }
 
-// position returns the position of message i of the first run, counted in the direction of the scan.
-func (w *scanCursor) position(i int) command.LaneSeq {
-	at := w.runs[0].LaneSeq
+// position returns the position of message i of a run, counted in the direction of the scan.
+func (w *scanCursor) position(run *broker.ViewRun, i uint64) command.LaneSeq {
+	at := run.LaneSeq
 	if w.back {
-		at.Seq += w.runs[0].N - 1 - uint64(i)
+		at.Seq += run.N - 1 - i
 	} else {
-		at.Seq += uint64(i)
+		at.Seq += i
 	}
 	return at
 }
 
-// skip advances past the first n messages of the first run.
-func (w *scanCursor) skip(n int) {
-	run := &w.runs[0]
-	run.N -= uint64(n)
-	if !w.back {
-		run.Seq += uint64(n)
+// ahead returns the positions of the next messages, at most limit, and the run of each. Short runs are read together,
+// but a long run begins a new batch, because skipByTime may shorten it.
+func (w *scanCursor) ahead(limit int) (positions []command.LaneSeq, runs []*broker.ViewRun) {
+	n, count := uint64(0), 0
+	for count < len(w.runs) && n < uint64(limit) && (count == 0 || w.runs[count].N <= readBatchMessages) {
+		n += min(w.runs[count].N, uint64(limit)-n)
+		count++
 	}
-	if run.N == 0 {
-		w.runs = w.runs[1:]
+	positions = make([]command.LaneSeq, 0, n)
+	runs = make([]*broker.ViewRun, 0, n)
+	for k := range count {
+		run := &w.runs[k]
+		for i := range min(run.N, n-uint64(len(runs))) {
+			positions = append(positions, w.position(run, i))
+			runs = append(runs, run)
+		}
+	}
+	return positions, runs
+}
+
+// skip advances past the next n messages.
+func (w *scanCursor) skip(n int) {
+	for left := uint64(n); len(w.runs) > 0 && (left > 0 || w.runs[0].N == 0); {
+		run := &w.runs[0]
+		passed := min(left, run.N)
+		left -= passed
+		run.N -= passed
+		if !w.back {
+			run.Seq += passed
+		}
+		if run.N == 0 {
+			w.runs = w.runs[1:]
+		}
 	}
 }
 
@@ -245,18 +269,25 @@ func (br *bodyReader) skipByTime(r *Result, w *scanCursor) {
 
 // readNextBatch reads the next few messages and adds the matching ones to the reply. It returns the number of bytes read.
 func (br *bodyReader) readNextBatch(r *Result, w *scanCursor) (bytes int) {
-	l, run, arrivals := r.peek, w.runs[0], r.peek.arrivalFilter()
-	n := int(min(run.N, readBatchMessages))
+	l, arrivals := r.peek, r.peek.arrivalFilter()
+	n := readBatchMessages
 	if !l.request.Searches() || l.request.Dead != nil && !l.request.Summarize { // most messages probably match
 		n = min(n, max(l.maxMessages-len(r.positions), l.summary.Searched-len(r.positions))) // more at a time as the time filter rejects more
 	}
-	some := &Result{shard: r.shard, displayClock: r.displayClock, positions: make([]command.LaneSeq, n), Reply: api.Reply{Messages: make([]api.Message, n)}}
+	positions, runs := w.ahead(n)
+	n = len(positions)
+	if !l.filters() {
+		r.positions = slices.Grow(r.positions, n)
+		r.Reply.Messages = slices.Grow(r.Reply.Messages, n)
+		l.details = slices.Grow(l.details, n)
+	}
+	some := &Result{shard: r.shard, displayClock: r.displayClock, positions: positions}
+	some.Reply.Messages = make([]api.Message, n)
 	some.requeued = make([]bool, n)
 	some.published = r.published
 	f, arrived := newReadPlan(n), make([]int64, n)
 	for i := 0; i < n; i++ {
-		some.positions[i] = w.position(i)
-		if run.Lane == broker.PreparedLane {
+		if run := runs[i]; run.Lane == broker.PreparedLane {
 			f.add(store.Ref{Index: run.Prepared.Index, Slot: run.Prepared.Slot}, replySlot{r: some, i: i, sent: run.Prepared.Sent})
 			continue
 		}
@@ -278,7 +309,7 @@ func (br *bodyReader) readNextBatch(r *Result, w *scanCursor) (bytes int) {
 		}
 	}
 	br.read(&f)
-	match := func() { w.skip(l.take(r, some, &run, arrived[:n])) }
+	match := func() { w.skip(l.take(r, some, runs, arrived[:n])) }
 	if l.request.Searches() && r.isSearch() && br.cfg.RunSearch != nil {
 		br.cfg.RunSearch(bytes, match)
 	} else {
@@ -288,8 +319,8 @@ func (br *bodyReader) readNextBatch(r *Result, w *scanCursor) (bytes int) {
 }
 
 // take adds the matches among the first messages of some to the reply, until the reply is full. arrived has the arrival time of each
-// of these messages. take returns how many messages it examined.
-func (l *peekState) take(r, some *Result, run *broker.ViewRun, arrived []int64) int {
+// of these messages, and runs its run. take returns how many messages it examined.
+func (l *peekState) take(r, some *Result, runs []*broker.ViewRun, arrived []int64) int {
 	var failed map[int]readFailure
 	for _, t := range some.failures {
 		if errors.Is(t.err, errNotHeld) { // the message has been deleted meanwhile
@@ -303,7 +334,7 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, arrived []int64) 
 	}
 	for i := range arrived {
 		l.summary.Searched++
-		msg := &some.Reply.Messages[i]
+		msg, run := &some.Reply.Messages[i], runs[i]
 		t, unread := failed[i]
 		if some.positions[i].Seq == leftOut || !unread && !l.matches(msg) {
 			continue
@@ -324,13 +355,16 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, arrived []int64) 
 		if run.Until != 0 {
 			msg.NextVisible = at(r.displayClock.At(run.Until))
 		}
+		var group api.GroupKey
 		if l.request.Remaining {
+			group = msg.Attributes.Hashes().Group
 			msg.Body, msg.Attributes = nil, api.PackedAttributes{}
 		}
 		place := some.positions[i]
 		r.positions, r.Reply.Messages = append(r.positions, place), append(r.Reply.Messages, *msg)
 		sight := api.PeekedMessage{At: api.Position{Ordinal: r.shard.Ordinal(), Lane: place.Lane, Seq: place.Seq}, State: run.State}
 		sight.Retrying, sight.Failure = run.Retrying, run.Failure
+		sight.Group = group
 		if run.State == api.StateFailed {
 			sight.Answer = l.failedAnswers.of(command.LaneSeq{Lane: place.Lane, Seq: place.Seq})
 		}

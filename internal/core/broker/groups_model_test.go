@@ -549,6 +549,27 @@ func (m *groupModel) checkQueries() {
 		require.Nil(m, next)
 		require.Equal(m, want, got)
 	}
+	m.checkShortViews()
+}
+
+// checkShortViews checks that short views list what a whole view lists, and that only the last one is not full.
+func (m *groupModel) checkShortViews() {
+	const page = 2
+	for _, state := range []api.State{api.StateReady, api.StateDelayed, api.StateLocked, api.StateAll} {
+		want, _ := m.a.View(groupShard, m.now, state, nil, false).Messages(1000)
+		var got []ViewRun
+		for from := new(command.LaneSeq); from != nil; {
+			var runs []ViewRun
+			runs, from = m.a.ShortView(groupShard, m.now, state, from, page).Messages(1000)
+			listed := uint64(0)
+			for _, r := range runs {
+				listed += r.N
+			}
+			require.True(m, from == nil || listed >= page, state)
+			got = append(got, runs...)
+		}
+		require.True(m, slices.Equal(want, got), "%s: %v instead of %v", state, got, want)
+	}
 }
 
 // checkStored checks that the shard keeps exactly the messages on disk that are not gone, and that a frozen copy has its state.

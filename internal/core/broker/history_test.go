@@ -634,7 +634,11 @@ func (h *history) comparePeek(asked *Broker, id api.ShardID, s *modelShard, now 
 			h.Fatalf("looking at %s messages does not end", state)
 		}
 		var runs []ViewRun
-		runs, next = asked.View(id, now, state, next, back).Messages(maxCount)
+		view := asked.View(id, now, state, next, back)
+		if !back && steps%2 == maxCount%2 {
+			view = asked.ShortView(id, now, state, next, 1+steps%3)
+		}
+		runs, next = view.Messages(maxCount)
 		if len(runs) > maxCount {
 			h.Fatalf("%d runs instead of %d", len(runs), maxCount)
 		}

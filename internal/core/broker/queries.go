@@ -276,6 +276,12 @@ func (b *Broker) View(id api.ShardID, now int64, state api.State, from *command.
 	return s.View(b.now(s, now), state, from, back)
 }
 
+// ShortView is queue.Shard.ShortView. The shard must exist.
+func (b *Broker) ShortView(id api.ShardID, now int64, state api.State, from *command.LaneSeq, n int) *View {
+	s := b.shards[id]
+	return s.ShortView(b.now(s, now), state, from, n)
+}
+
 // Stuck is queue.Shard.Stuck, or 0 if the shard does not exist.
 func (b *Broker) Stuck(id api.ShardID, now int64) int64 {
 	if s := b.shards[id]; s != nil {

@@ -35,6 +35,9 @@ type View struct {
 	prepared *prepared
 
 	heldLanes map[int64]bool // those of lanes whose messages move when they are due; see holdForGroup
+
+	missing uint64 // how many more pending messages the lanes must have before the view may end; see Shard.ShortView
+	omitted int64  // the first lane that the view omits for that reason; 0: none
 }
 
 // ViewRun is a run of messages in consecutive positions that have the same state.
@@ -63,11 +66,23 @@ const lanesAhead = 1024
 // View returns a view of the messages that are in the given state at now, beginning at from. If from is nil, it begins at the head
 // or, if back is true, at the tail.
 func (s *Shard) View(now int64, state api.State, from *command.LaneSeq, back bool) *View {
-	v := &View{now: now, state: state, back: back, rewinds: s.rewindEnabled(), held: s.holdsForQueue()}
+	return s.view(&View{now: now, state: state, back: back, missing: math.MaxUint64}, from)
+}
+
+// ShortView is like a forward View, but may end after n messages. It copies no more lanes than those need.
+func (s *Shard) ShortView(now int64, state api.State, from *command.LaneSeq, n int) *View {
+	return s.view(&View{now: now, state: state, missing: uint64(n)}, from)
+}
+
+// view completes a View that has only its parameters.
+func (s *Shard) view(v *View, from *command.LaneSeq) *View {
+	now := v.now
+	v.rewinds = s.rewindEnabled()
+	v.held = s.holdsForQueue()
 	switch {
 	case from != nil:
 		v.from = *from
-	case back:
+	case v.back:
 		v.from.Seq = math.MaxUint64
 	}
 	if v.has(api.StateFailed) {
@@ -136,7 +151,13 @@ func (s *Shard) addGroupsAhead(v *View) {
 	}
 	n := 0
 	take := func(g *group) bool {
+		if v.maybeEndAt(g.id) {
+			return false
+		}
 		v.addGroup(g)
+		if len(v.delays[g.id]) == 0 {
+			v.countPending(&g.lane)
+		}
 		n++
 		return n <= lanesAhead
 	}
@@ -147,6 +168,25 @@ func (s *Shard) addGroupsAhead(v *View) {
 		s.groupsUpTo(PreparedLane, take)
 	default:
 		s.groupsUpTo(v.from.Lane, take)
+	}
+}
+
+// maybeEndAt ends the view before a lane if the earlier lanes have enough messages.
+func (v *View) maybeEndAt(lane int64) (ended bool) {
+	if v.missing == 0 && v.omitted == 0 {
+		v.omitted = lane
+	}
+	return v.missing == 0
+}
+
+// countPending counts the pending messages of a lane without group delays, if the view is certain to list them.
+func (v *View) countPending(l *lane) {
+	state := api.StateReady
+	if api.DueTimeOf(l.id) > v.now {
+		state = api.StateDelayed
+	}
+	if v.has(state) && !v.held && l.id > v.from.Lane {
+		v.missing -= min(v.missing, l.pending())
 	}
 }
 
@@ -196,10 +236,15 @@ func (s *Shard) nextLanes(v *View) (list []lane) {
 		return n <= lanesAhead
 	}
 	waiting := func(w delay.Lane) bool {
-		if l := s.lane(w.Due); l != nil {
-			return take(l)
+		l := s.lane(w.Due)
+		if l == nil {
+			l = newLane(w)
 		}
-		return take(newLane(w))
+		if v.maybeEndAt(l.id) || !take(l) {
+			return false
+		}
+		v.countPending(l)
+		return true
 	}
 	own := func(_ int64, l *lane) bool { return take(l) }
 	d := s.delayed
@@ -297,7 +342,11 @@ func (w *viewPage) lanes() {
 	v := w.v
 	slices.SortStableFunc(v.lanes, func(a, b lane) int { return cmp.Compare(v.key(a.id), v.key(b.id)) })
 	v.lanes = slices.CompactFunc(v.lanes, func(a, b lane) bool { return a.id == b.id })
-	if len(v.lanes) > lanesAhead {
+	w.list = make([]ViewRun, 0, min(len(v.lanes), 4*w.maxCount+1))
+	if v.omitted != 0 {
+		w.end = &command.LaneSeq{Lane: v.omitted}
+	}
+	if len(v.lanes) > lanesAhead && (v.omitted == 0 || v.lanes[lanesAhead].id < v.omitted) {
 		l := &v.lanes[lanesAhead]
 		w.end = &command.LaneSeq{Lane: l.id}
 		if v.back {

@@ -220,6 +220,9 @@ func (t spanTree) within(lo, hi uint64) (s spans) {
 
 // gaps returns the positions in [lo, hi) that are not in the set.
 func (t spanTree) gaps(lo, hi uint64) spans {
+	if t.n == 0 && lo < hi { // as in almost every lane
+		return spans{[]span{{lo, hi}}, hi - lo}
+	}
 	return newSpans([]span{{lo, hi}}).minus(t.within(lo, hi))
 }
 
