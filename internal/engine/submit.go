@@ -419,6 +419,8 @@ func (m *Machine) transferList(c *Call, limit int) {
 	outbox, overdue := m.isOutbox(c.req.Shard), 0
 	if outbox {
 		limit = min(limit, m.outboxListLimit(c.req.Shard))
+	} else if m.cfg.MaxRate > 0 { // sends wait behind a transfer at the throttle of its target, for about 10 ms
+		limit = min(limit, max(m.cfg.MaxRate/100, minReplyMessages))
 	}
 	number, dead := m.b.TransferHead(c.req.Shard, limit)
 	if outbox {

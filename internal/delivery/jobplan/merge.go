@@ -88,8 +88,7 @@ func (r *Run) continueComparing() Step {
 		case older[0].State != api.StateDead && !r.canTake(&older[0].PeekedMessage):
 			r.merge.blocked[i] = true
 		case i > 0: // this message begins the next page
-			r.seen = api.PeekResult{Messages: r.seen.Messages[:i], Next: &r.seen.Messages[i].At}
-			r.page = &api.Reply{Messages: r.page.Messages[:i]}
+			r.endPageAt(i)
 			return r.pick()
 		case older[0].State == api.StateDead || r.status.Leaving > 0:
 			return r.retryPage()
@@ -125,7 +124,8 @@ func (r *Run) olderElsewhere(i int) (older []candidate, unread *streamPart) {
 func (r *Run) readStream(in streamPart) Step {
 	r.phase, r.merge.reading = comparing, in
 	ask := r.others.partIn(in.shard.ID).Spec.Filter
-	ask.Max, ask.State, ask.Back, ask.GroupID, ask.From = pageSize, api.StateAll, false, &in.group, r.merge.resume[in]
+	ask.Max = smallStep
+	ask.State, ask.Back, ask.GroupID, ask.From = api.StateAll, false, &in.group, r.merge.resume[in]
 	return Step{Set: in.shard.Set, Request: api.Request{Shard: in.shard.ID, Call: &ask}}
 }
 

@@ -17,7 +17,7 @@ import (
 func (r *Run) keepsOrder(i int) bool {
 	to, chosen := r.destination(i)
 	t := r.targets[to]
-	return chosen && t.id != 0 && (t.fifo || r.status.FIFO)
+	return chosen && t.id != 0 && (t.FIFO || r.status.FIFO)
 }
 
 // blocks finds the messages of the page at which the job stops in their lanes.

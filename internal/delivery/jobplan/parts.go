@@ -120,12 +120,18 @@ func (o *otherParts) partIn(shard api.ShardID) *api.JobStatus {
 	return &o.list[i]
 }
 
-// tooManyReturned reports whether so many of the messages that the job moved have died again that the job must stop.
-func (r *Run) tooManyReturned() bool {
+// allParts returns the status of the whole job, as far as the Run knows it.
+func (r *Run) allParts() api.JobStatus {
 	all := r.status
 	for i := range r.others.list {
 		all.Add(&r.others.list[i])
 	}
+	return all
+}
+
+// tooManyReturned reports whether so many of the messages that the job moved have died again that the job must stop.
+func (r *Run) tooManyReturned() bool {
+	all := r.allParts()
 	return !all.Spec.Delete && all.Returned >= minReturned && all.Returned*10 >= all.Processed
 }
 

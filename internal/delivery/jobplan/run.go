@@ -7,6 +7,7 @@
 //
 // No message overtakes a skipped message of its group (order.go). At the end the job counts the messages that it skipped (skipped.go).
 // In a queue with several shards, each shard has a part of the job (parts.go), and a group may lie in several (merge.go).
+// The size of the steps follows from the rate and from the dead letters that come back (pace.go).
 //
 // Package transfer moves the selected messages. The job's state is stored in the shard, so a Run may stop at any moment. Two Runs
 // may even be active at once, because the shard rejects a request that is based on an outdated position.
@@ -23,15 +24,6 @@ import (
 )
 
 const (
-	// pageSize is how many messages one step examines and selects at most.
-	pageSize = 16
-	// maxLeaving is how many selected messages may be in transit before the job selects more. That many are still moved after the
-	// job is cancelled.
-	maxLeaving = 256
-	// minReturned is how many dead letters must return to the queue during a job to stop it. They must also be at least a tenth of
-	// the moved messages.
-	minReturned = 20
-
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = 5 * time.Second
 )
@@ -54,6 +46,7 @@ type Run struct {
 	hasTurn bool // the earlier parts have scanned their shards, and the pause after their last messages is over
 	count   count
 	merge   merge
+	pace    pace
 
 	// The last message of the previous batch, if the job reads it again, and the same for the batch in progress; see holdPosition.
 	picked, picking *api.Position
@@ -61,8 +54,8 @@ type Run struct {
 
 // target is the queue or subscription that gets the messages for a destination.
 type target struct {
-	id   api.QueueID // 0: it does not exist
-	fifo bool
+	id api.QueueID // 0: it does not exist
+	transfer.Destination
 }
 
 // phase is the kind of request in the last step.
@@ -146,6 +139,7 @@ func (r *Run) Answered(reply *api.Reply, err error) Step {
 	}
 	if r.status.ID != previous { // the Run continues with a newer job
 		r.others, r.hasTurn, r.picked, r.merge = otherParts{}, false, nil, merge{}
+		r.pace = pace{}
 	}
 	if pause := r.pause; pause > 0 {
 		r.pause = 0
@@ -173,8 +167,8 @@ func (r *Run) decide() Step {
 		return r.setState(r.others.aborted())
 	case r.tooManyReturned() && (!s.Scanned() || r.othersScan()):
 		return r.setState(api.JobStopped)
-	case s.Leaving >= maxLeaving:
-		return Step{Wait: minBackoff, Err: errInTransit}
+	case s.Leaving > maxLeaving:
+		return r.awaitTransit()
 	case !s.Counted() && s.Spec.Filter.Until == beforeAnyMessage:
 		return r.advance(&api.JobBatch{Next: s.CountedPosition(api.Skipped{})})
 	case !s.Scanned():
@@ -182,16 +176,13 @@ func (r *Run) decide() Step {
 	case r.othersScan():
 		return r.waitForOthers()
 	case s.Leaving > 0: // these messages come back if their queue is deleted, and count as skipped then
-		return Step{Wait: minBackoff, Err: errInTransit}
+		return r.awaitTransit()
 	case !s.Counted():
 		r.count = count{}
 		return r.countFrom(api.Position{Ordinal: r.Shard.Ordinal()})
 	}
 	return r.setState(api.JobDone)
 }
-
-var errInTransit = errors.New(
-	"the selected messages have not arrived in their target queue; check its replica set with: cmq cluster status")
 
 // scan looks at the next messages, if the rate allows that.
 func (r *Run) scan() Step {
@@ -208,28 +199,12 @@ func (r *Run) scan() Step {
 		}
 		if !r.hasTurn && slices.ContainsFunc(earlier, func(part api.JobStatus) bool { return part.Processed > 0 }) {
 			r.hasTurn = true
-			return Step{Wait: r.timeFor(ask.Max)}
+			return Step{Wait: r.timeFor(r.stepLimit())}
 		}
 	}
 	r.phase = peeking
 	r.others.pages--
 	return r.ask(&ask)
-}
-
-// pageLimit is how many messages one step may select.
-func (r *Run) pageLimit() int {
-	if rate := r.status.Spec.Rate; rate > 0 {
-		return min(max(rate/10, 1), pageSize)
-	}
-	return pageSize
-}
-
-// timeFor returns the pause that the job's rate requires after n messages.
-func (r *Run) timeFor(n int) time.Duration {
-	if rate := r.status.Spec.Rate; rate > 0 {
-		return time.Duration(n) * time.Second / time.Duration(rate)
-	}
-	return 0
 }
 
 func (r *Run) setState(state api.JobState) Step {
@@ -245,6 +220,9 @@ func (r *Run) peeked(reply *api.Reply) (step Step) {
 		return r.fail(errors.Join(errAnswer, err))
 	}
 	r.page, r.targets = reply, make(map[api.QueueID]target)
+	if r.phase == peeking {
+		r.limitPage()
+	}
 	return r.checkQueues()
 }
 
@@ -272,9 +250,9 @@ func (r *Run) checkQueues() Step {
 func (r *Run) Found(to transfer.Destination, ok bool) Step {
 	switch {
 	case to.OfSubscription && r.status.Spec.ToSubscriptions: // the subscription's own shard, or the queue to which it forwards
-		r.targets[r.pending] = target{to.Shard.Queue(), to.FIFO}
+		r.targets[r.pending] = target{to.Shard.Queue(), to}
 	case ok && !to.OfSubscription:
-		r.targets[r.pending] = target{r.pending, to.FIFO}
+		r.targets[r.pending] = target{r.pending, to}
 	case !to.Deleted && !to.OfSubscription:
 		return r.fail(errUnknown)
 	case r.pending == r.status.Spec.To && r.phase == peeking:
@@ -321,7 +299,7 @@ func (r *Run) canTake(m *api.PeekedMessage) bool {
 func (r *Run) pick() Step {
 	blocks := r.blocks()
 	p := &api.JobBatch{Next: r.next(blocks), Examined: max(r.seen.Searched, len(r.page.Messages))}
-	n := 0
+	selected := make([]selection, 0, len(r.page.Messages))
 	for i := range r.page.Messages {
 		if !r.canTake(&r.seen.Messages[i]) {
 			p.Examined--
@@ -332,16 +310,15 @@ func (r *Run) pick() Step {
 		if !chosen || to != 0 && r.targets[to].id == 0 || blocks.Covers(at) {
 			continue
 		}
-		to = r.targets[to].id
-		n++
+		t := r.targets[to]
+		selected = append(selected, selection{t.id, t.ShardOf(r.seen.Messages[i].Group), at})
 		p.Retries = p.Retries || r.seen.Messages[i].Retrying
-		if k := len(p.Ranges) - 1; k >= 0 && p.Ranges[k].To == to && p.Ranges[k].At.Lane == at.Lane && p.Ranges[k].At.Seq+p.Ranges[k].N == at.Seq {
-			p.Ranges[k].N++
-		} else {
-			p.Ranges = append(p.Ranges, api.JobRange{To: to, At: at, N: 1})
-		}
 	}
-	r.pause = r.timeFor(n)
+	if !p.Retries { // a FIFO shard refuses a range behind a message that still waits for its retry
+		groupByShard(selected)
+	}
+	p.Ranges = rangesOf(selected)
+	r.pause = r.timeFor(len(selected))
 	r.holdPosition(p)
 	return r.advance(p)
 }

@@ -102,7 +102,7 @@ func TestDeadLettersReturnToTheirSource(t *testing.T) {
 	require.Equal(t, "find 21", describe(r.Found(transfer.Destination{}, true)))
 	require.Equal(t, "pick of 5 from 0/0 to 1/0: 0/0+2 to 20 0/4+3 to 20", describe(r.Found(transfer.Destination{Deleted: true}, false)))
 	status.Next = api.Position{Lane: 1}
-	require.Equal(t, "peek 16 from 1/0", describe(r.Answered(answer(status), nil)))
+	require.Equal(t, "peek 18 from 1/0", describe(r.Answered(answer(status), nil)))
 	require.Equal(t, "pick of 5 from 1/0 to 101/0:", describe(r.Answered(messages(0, nil), nil)))
 	status.Next = api.Position{Lane: 101}
 	require.Equal(t, "peek 1024 from 0/0", describe(r.Answered(answer(status), nil)), "it counts what is left")
@@ -133,10 +133,11 @@ func TestNextStep(t *testing.T) {
 	}{
 		{"paused", api.JobStatus{ID: 5, State: api.JobPaused}, "done"},
 		{"there was none", api.JobStatus{}, "done"},
-		{"much is on its way", api.JobStatus{ID: 5, State: api.JobRunning, Leaving: maxLeaving}, "rest 50ms"},
+		{"much is on its way", api.JobStatus{ID: 5, State: api.JobRunning, Leaving: maxLeaving + 1}, "rest 1ms"},
 		{"many came back", api.JobStatus{ID: 5, State: api.JobRunning, Processed: 200, Returned: 20}, "state 5 of 5"},
 		{"few of those that were moved came back", api.JobStatus{ID: 5, State: api.JobRunning, Processed: 201, Returned: 20}, "peek 16 from 0/0"},
-		{"who deletes does not mind", api.JobStatus{ID: 5, State: api.JobRunning, Returned: 1000, Spec: api.JobSpec{Delete: true}}, "peek 16 from 0/0"},
+		{"who deletes does not mind", api.JobStatus{ID: 5, State: api.JobRunning, Returned: 1000,
+			Spec: api.JobSpec{Delete: true}}, "peek 256 from 0/0"},
 		{"slowly", api.JobStatus{ID: 5, State: api.JobRunning, Spec: api.JobSpec{Rate: 20}}, "peek 2 from 0/0"},
 	} {
 		t.Run(row.name, func(t *testing.T) {

@@ -22,6 +22,14 @@ import (
 //
 // The source forgets only the messages before the first message that has not arrived. It sends the others again.
 
+// ShardOf returns the shard that gets the messages of a group. One transfer takes consecutive messages for one shard.
+func (d *Destination) ShardOf(group api.GroupKey) api.ShardID {
+	if d.byGroup == nil {
+		return d.Shard
+	}
+	return d.byGroup.ShardForGroup(group).ID
+}
+
 // run is the listed messages with the indexes [lo, hi), which belong to the same shard.
 type run struct {
 	shard  api.Shard

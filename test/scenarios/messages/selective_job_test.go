@@ -73,13 +73,13 @@ func (s oneSet) drain(queue string, n int, see func(body string)) {
 	}
 }
 
-// slowCommits lets each step of a job take 2 ms, which it otherwise would not in virtual time.
+// slowCommits lets each step of a job take 20 ms, which it otherwise would not in virtual time.
 type slowCommits struct{ route.Local }
 
 func (s slowCommits) Start(set api.SetID, req api.Request, done func(*api.Reply, error)) api.Pending {
 	if job, ok := req.Call.(*api.Job); ok && job.Batch != nil {
 		answer := done
-		done = func(reply *api.Reply, err error) { time.AfterFunc(2*time.Millisecond, func() { answer(reply, err) }) }
+		done = func(reply *api.Reply, err error) { time.AfterFunc(20*time.Millisecond, func() { answer(reply, err) }) }
 	}
 	return s.Local.Start(set, req, done)
 }
@@ -111,7 +111,8 @@ func TestRedriveOfEverySecondDeadLetterIsSteadyAndDelaysNoOtherQueue(t *testing.
 			at   time.Time
 			used time.Duration
 		}
-		tenths := []sample{{time.Now(), processorTime(t)}}
+		const cautious = 2100 // a redrive moves these in small steps, so the tenths are those of the rest
+		var tenths []sample
 		var slowest, costliest time.Duration // of the rounds of requests to the other queue
 		job := askJob(t, s.n, "dead", &api.Job{ID: 1, Spec: &api.JobSpec{Filter: api.Peek{Word: []byte("shop-b")}}})
 		for ; !job.State.Over() || job.Leaving > 0; job = askJob(t, s.n, "dead", &api.Job{}) {
@@ -123,7 +124,7 @@ func TestRedriveOfEverySecondDeadLetterIsSteadyAndDelaysNoOtherQueue(t *testing.
 			require.NoError(t, err)
 			require.Empty(t, found.Messages)
 			slowest, costliest = max(slowest, time.Since(began.at)), max(costliest, processorTime(t)-began.used)
-			if len(tenths) <= 10 && int(job.Processed) >= len(tenths)*total/20 {
+			if len(tenths) <= 10 && int(job.Processed) >= cautious+len(tenths)*(total/2-cautious)/10 {
 				tenths = append(tenths, sample{time.Now(), processorTime(t)})
 			}
 			<-time.After(10 * time.Millisecond)

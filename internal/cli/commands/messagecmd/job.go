@@ -14,6 +14,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/backoff"
 	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
@@ -250,7 +251,7 @@ func (m *jobRunner) sourceQueueNames(ctx context.Context, c *client.Client) (nam
 func (m *jobRunner) follow(ctx context.Context, a *app.App, c *client.Client, job *client.Job) error {
 	t, terminal := a.Stderr.(output.TerminalWriter)
 	reported := ""
-	for !job.Over() || job.Leaving > 0 {
+	for polls := 1; !job.Over() || job.Leaving > 0; polls++ {
 		if job.WaitReason != reported {
 			if terminal {
 				fmt.Fprint(t.File, "\r\x1b[K")
@@ -262,7 +263,7 @@ func (m *jobRunner) follow(ctx context.Context, a *app.App, c *client.Client, jo
 			fmt.Fprintf(t.File, "\rsearched %d messages, %s %d\x1b[K", job.Searched, m.verb, job.Moved)
 		}
 		select {
-		case <-time.After(200 * time.Millisecond):
+		case <-time.After(backoff.After(polls, 10*time.Millisecond, 200*time.Millisecond)): // most jobs are short
 		case <-ctx.Done():
 		}
 		now, err := jobOf(ctx, c, job.Queue)
