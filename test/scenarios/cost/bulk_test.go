@@ -102,7 +102,7 @@ func measureBulk(t *testing.T, row bulkRow) (_ bulkCost, processor time.Duration
 	s.sdk = s.CMQ(1)
 	s.began = time.Now()
 	work := row.prepare(s)
-	defer fixture.TimeSyncs(s.Machine(1), bulkSync)()
+	defer s.Machine(1).TimeSyncs(bulkSync)()
 	before, usedBefore := s.totalCost()
 	work()
 	after, usedAfter := s.totalCost()

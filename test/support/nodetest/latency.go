@@ -3,6 +3,7 @@ package nodetest
 import (
 	"math/rand/v2"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/base/vfs"
@@ -41,4 +42,22 @@ func (m *Machine) delaySyncs(disk *vfs.Disk) {
 	})
 }
 
-func syncsLog(op vfs.Op) bool { return op.Kind == vfs.OpSync && path.Ext(op.Name) == ".seg" }
+// TimeSyncs lets each sync of a log take exactly d, so that virtual time counts the commits that wait for each other.
+// It replaces any other fault of the disk, and ends as HangDisk does.
+func (m *Machine) TimeSyncs(d time.Duration) (end func()) {
+	m.resumeDisk()
+	disk := m.Disk
+	disk.OnOp(func(op vfs.Op) error {
+		if syncsLog(op) {
+			<-time.After(d)
+		}
+		return nil
+	})
+	m.resumeDisk = record(func() { m.delaySyncs(disk) }, m)
+	return m.resumeDisk
+}
+
+// syncsLog includes the syncs of a new segment, which stays open under its temporary name.
+func syncsLog(op vfs.Op) bool {
+	return op.Kind == vfs.OpSync && path.Ext(strings.TrimSuffix(op.Name, vfs.TempSuffix)) == ".seg"
+}
