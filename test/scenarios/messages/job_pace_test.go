@@ -56,7 +56,7 @@ func TestRedriveWithoutARateStopsIfTheConsumerStillFails(t *testing.T) {
 				_, err := s.n.Router.SetQueueAttributes(s.Context(), "1", "orders", longer)
 				require.NoError(t, err)
 
-				defer s.Machine(1).TimeSyncs(2*time.Millisecond)()
+				defer s.Machine(1).TimeSyncs(2 * time.Millisecond)()
 				began := time.Now()
 				job := s.runJob("dead", api.JobSpec{}, func(api.JobStatus) {
 					if time.Since(began) < row.failsAfter {
@@ -114,7 +114,7 @@ func TestJobAtMostDoublesTheLatencyOfANeighbour(t *testing.T) {
 				s := startWithOrders(t, row.total, func(o *node.Options) { o.SetRate = row.setRate })
 				s.create("other", api.QueueSettings{})
 				<-time.After(2 * time.Second) // for the throttle
-				defer s.Machine(1).TimeSyncs(20*time.Millisecond)()
+				defer s.Machine(1).TimeSyncs(20 * time.Millisecond)()
 				var took []time.Duration
 				send := func(api.JobStatus) {
 					began := time.Now()
@@ -142,7 +142,7 @@ func TestLargeStepsMoveEachMessageOnceThroughACrash(t *testing.T) {
 	nodetest.Run(t, func(t *testing.T) {
 		const total = 6000
 		s := startWithOrders(t, total)
-		end := s.Machine(1).TimeSyncs(2*time.Millisecond)
+		end := s.Machine(1).TimeSyncs(2 * time.Millisecond)
 		job := askJob(t, s.n, "orders", &api.Job{ID: 1, Spec: &api.JobSpec{Target: "target"}})
 		for ; job.Processed < total/3; job = askJob(t, s.n, "orders", &api.Job{}) {
 			<-time.After(time.Millisecond)
