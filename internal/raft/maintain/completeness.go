@@ -4,7 +4,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/raft/disk"
@@ -83,39 +82,38 @@ func (c *completer) needsFullScan(m *Maintainer, flushing bool) bool {
 	return !m.Completeness().Complete() || (doubts && !flushing)
 }
 
-// step starts the next scan or fetch, if one is due.
+// mayContinue reports whether a scan or a fetch may start.
+func (c *completer) mayContinue(m *Maintainer, now Now) bool {
+	return c.fetch == nil && now.Mono >= c.retryAt && m.Loop.State().Intact()
+}
+
+func (c *completer) needsScan() bool { return !c.scanned || c.rescan }
+
+func (c *completer) scanDue(m *Maintainer, now Now) bool {
+	return c.needsScan() && c.mayContinue(m, now)
+}
+
+// step starts the fetch that is due. A fetch only adds files, so it needs no turn.
 func (c *completer) step(m *Maintainer, now Now) {
-	switch {
-	case !m.Loop.State().Intact() || c.fetch != nil || now.Mono < c.retryAt:
-	case !c.scanned || c.rescan:
-		c.maybeScanNewestSnapshot(m)
-	case len(c.missing)+len(c.recheck) > 0:
+	if len(c.missing)+len(c.recheck) > 0 && !c.needsScan() && c.mayContinue(m, now) {
 		c.startFetch(m, now)
 	}
 }
 
-// maybeScanNewestSnapshot scans without taking a snapshot, so it also works on a full disk. It runs as the
-// snapshotter's job, so that no compaction replaces files meanwhile.
-func (c *completer) maybeScanNewestSnapshot(m *Maintainer) {
-	s := &m.snapshotter
-	if s.running || s.encoding {
-		return
-	}
-	s.running = true
-	s.stop = new(atomic.Bool)
+// scanNewestSnapshot scans without taking a snapshot, so it also works on a full disk.
+func (c *completer) scanNewestSnapshot(m *Maintainer, _ Now) {
+	t := new(turn)
 	scan := c.newScan(m)
-	throttle := m.throttle(m.MaintainRate, s.stop)
+	throttle := m.throttle(m.MaintainRate, &t.stop)
 	scan.resume = c.resume
 	st := m.Store
 	machine := m.Machine
 	index := m.Loop.State().SnapshotIndex
-	m.Loop.Start(&disk.Job{
-		Class: disk.Maintenance,
+	m.runInTurn(t, disk.Job{
 		Work: func() error {
 			return withLiveOf(st, machine, index, func(live store.Live) error { return scan.run(st, live, throttle) })
 		},
 		Done: func(now Now, err error) {
-			s.running = false
 			if !c.scanned && errors.As(err, new(*msgindex.PartialError)) {
 				m.scrub.distrust(m)
 			}

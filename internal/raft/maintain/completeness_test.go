@@ -82,7 +82,7 @@ func TestReplicaThatAlwaysNeedsASnapshotStillScansDaily(t *testing.T) {
 		require.True(t, r.m.Completeness().Complete())
 		r.run(jobs)
 	}
-	require.Regexp(t, "^(scan snapshot )+scan $", order)
+	require.Regexp(t, "^(snapshot scan )+$", order)
 	require.EqualValues(t, len(r.live), r.m.Store.CheckedRefs()-before, "each part resumes where the last has ended")
 }
 

@@ -184,7 +184,7 @@ func (e *eraser) requestSnapshot(m *Maintainer, now Now) {
 	p.Index = min(p.Index, m.Loop.State().Last) // a new leader may have truncated the log
 	patient := now.Mono < p.began+e.deadline/4
 	switch {
-	case c.running || c.encoding:
+	case m.Busy():
 	case m.Loop.State().Applied < p.Index && !patient:
 		e.end(now, "the replica set cannot commit its newest log entries")
 	case m.Loop.State().Applied >= p.Index && (m.Loop.KeepFrom() > p.Index || !patient):

@@ -2,7 +2,6 @@ package maintain
 
 import (
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/raft/disk"
@@ -57,15 +56,10 @@ func (m *Maintainer) mayRepairFiles() bool {
 	return state.Intact() && !state.RepairPending
 }
 
-// step starts the repair job or the check that is due.
+// step starts the check that is due.
 func (c *fileChecker) step(m *Maintainer, now Now) {
 	if c.next == 0 {
 		c.next = now.Mono + fileCheckPause
-	}
-	hasWork := len(c.segments) > 0 || c.refs
-	// A compaction would close a deleted segment, and with it the only way to read the segment.
-	if hasWork && m.mayRepairFiles() && m.snapshotter.halt() && !m.snapshotter.encoding {
-		c.startRepairJob(m)
 	}
 	due := now.Mono >= c.next && m.mayRepairFiles()
 	if !c.running && (due || c.requested != nil) {
@@ -144,15 +138,18 @@ func (c *fileChecker) repair(m *Maintainer, d store.Damage, start bool) {
 	}
 }
 
+func (c *fileChecker) segmentsDue(m *Maintainer, _ Now) bool {
+	return len(c.segments) > 0 && m.mayRepairFiles()
+}
+func (c *fileChecker) refsDue(m *Maintainer, _ Now) bool { return c.refs && m.mayRepairFiles() }
+
 // startRepairJob copies the lost log segments from their open files, and lists the references that were in lost index
-// files. It runs as the snapshotter's job, so that no snapshot replaces these files meanwhile.
-func (c *fileChecker) startRepairJob(m *Maintainer) {
-	s := &m.snapshotter
+// files.
+func (c *fileChecker) startRepairJob(m *Maintainer, _ Now) {
+	t := new(turn)
 	st := m.Store
 	segments := c.segments
-	s.running = true
-	s.stop = new(atomic.Bool)
-	throttle := m.throttle(m.MaintainRate, s.stop)
+	throttle := m.throttle(m.MaintainRate, &t.stop)
 	refs, hasRefs := m.Machine.(References)
 	verifyRefs := c.refs && hasRefs
 	c.segments = nil
@@ -160,8 +157,7 @@ func (c *fileChecker) startRepairJob(m *Maintainer) {
 	var unreadable []uint64
 	var why, refsErr error
 	var lanes []laneDamage
-	m.Loop.Start(&disk.Job{
-		Class: disk.Maintenance,
+	m.runInTurn(t, disk.Job{
 		Work: func() error {
 			for _, number := range segments {
 				err := st.RecreateSegment(number)
@@ -180,8 +176,7 @@ func (c *fileChecker) startRepairJob(m *Maintainer) {
 			return nil
 		},
 		Done: func(now Now, err error) {
-			s.running = false
-			s.request(1) // replaces a snapshot that step has stopped
+			m.snapshotter.request(1) // replaces a snapshot that this task has stopped
 			c.checkSoon()
 			m.scrub.handleDamagedRefs(m, now, lanes)
 			if len(unreadable) > 0 {

@@ -58,6 +58,7 @@ type Config struct {
 type Maintainer struct {
 	Config
 
+	scheduler   scheduler
 	snapshotter snapshotter
 	scrub       scrubber
 	files       fileChecker
@@ -78,7 +79,9 @@ func New(cfg Config) *Maintainer {
 	cfg.ScrubPause = cmp.Or(cfg.ScrubPause, 10*time.Minute)
 	cfg.DiskLoad = cmp.Or(cfg.DiskLoad, new(disk.Load))
 	cfg.MaxMissing = cmp.Or(cfg.MaxMissing, 16<<10)
-	return &Maintainer{Config: cfg, eraser: newEraser(&cfg)}
+	m := &Maintainer{Config: cfg, eraser: newEraser(&cfg)}
+	m.scheduler.tasks = newTasks(m)
+	return m
 }
 
 // Start takes the index and size of the snapshot from which the replica has started, and begins to repair the damage
@@ -98,27 +101,33 @@ func (m *Maintainer) Tick(now Now) {
 	m.scrub.tick(m, now)
 	m.eraser.tick(m, now)
 	m.sorter.tick(m, now)
+	if !m.Busy() {
+		m.scheduler.startNext(m, now, true)
+	}
 }
 
 // Step starts the jobs that are due. The driver calls it in each iteration of its loop.
 func (m *Maintainer) Step(now Now) {
 	m.scrub.check(m, now)
 	m.files.step(m, now)
-	m.snapshotter.step(m, now)
+	m.scheduler.step(m, now)
+	m.completer.step(m, now)
 }
-
-// StepFetches starts the scan for missing messages or their fetch, if one is due.
-func (m *Maintainer) StepFetches(now Now) { m.completer.step(m, now) }
 
 // Wake returns the time at which Step has work even without input, or 0.
 func (m *Maintainer) Wake(now Now) time.Duration { return m.snapshotter.wake(now) }
 
 // Busy reports whether a snapshot or another job that may replace files is in progress.
-func (m *Maintainer) Busy() bool { return m.snapshotter.running || m.snapshotter.encoding }
+func (m *Maintainer) Busy() bool { return m.scheduler.running() || m.snapshotter.encoding }
 
 // Halt stops the job that may replace files, because the files or the state are about to be replaced. It returns true
 // if no such job is running. Otherwise the job ends soon.
-func (m *Maintainer) Halt() bool { return m.snapshotter.halt() }
+func (m *Maintainer) Halt() bool {
+	if m.scheduler.running() {
+		m.scheduler.turn.stop.Store(true)
+	}
+	return !m.scheduler.running()
+}
 
 // RequestSnapshots makes sure that at least n more snapshots are taken.
 func (m *Maintainer) RequestSnapshots(n int) { m.snapshotter.request(n) }

@@ -2,7 +2,6 @@ package maintain
 
 import (
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/raft/disk"
@@ -49,12 +48,11 @@ func (c *completer) recordRange(scan *rangeScan) {
 const dailyScanPause = 24 * time.Hour
 
 // dailyScan checks all live messages of a complete replica, in case a bug has lost one without a change of files. It
-// runs as the snapshotter's job, a few files at a time, and the replica counts as complete meanwhile. When a snapshot
+// checks a few files in each turn, and the replica counts as complete meanwhile. When a snapshot
 // is due, the job ends after the current files. So under load, snapshots and parts of the scan take turns.
 type dailyScan struct {
-	at    time.Duration // when the scan is due; 0: dailyScanPause after the next call of dailyScanDue
-	from  uint64        // the entries below this index are checked
-	yield *atomic.Bool  // ends the running job; nil if there is none
+	at   time.Duration // when the scan is due; 0: dailyScanPause after the next call of dailyScanDue
+	from uint64        // the entries below this index are checked
 }
 
 func (c *completer) dailyScanDue(m *Maintainer, now Now) bool {
@@ -66,16 +64,10 @@ func (c *completer) dailyScanDue(m *Maintainer, now Now) bool {
 
 // continueDailyScan starts a job that scans the newest snapshot until it is done or must yield.
 func (c *completer) continueDailyScan(m *Maintainer, now Now) {
-	s := &m.snapshotter
-	yield := new(atomic.Bool)
-	overflow := new(atomic.Bool)
-	s.running = true
-	s.stop = new(atomic.Bool)
-	s.overflow = overflow
-	yield.Store(s.due(m, now))
-	c.daily.yield = yield
+	t := new(turn)
+	t.yield.Store(m.snapshotter.due(m, now))
 	scan := c.newRangeScan()
-	throttle := m.throttle(m.MaintainRate, s.stop)
+	throttle := m.throttle(m.MaintainRate, &t.stop)
 	st := m.Store
 	machine := m.Machine
 	index := m.Loop.State().SnapshotIndex
@@ -84,25 +76,22 @@ func (c *completer) continueDailyScan(m *Maintainer, now Now) {
 	scanParts := func(live store.Live) (err error) {
 		finished = live == nil
 		for !finished {
-			from, err = st.MissingFrom(from, interruptibleLive{live, overflow}, throttle, scan.add)
+			from, err = st.MissingFrom(from, interruptibleLive{live, &t.overflow}, throttle, scan.add)
 			if err != nil && !errors.As(err, new(*msgindex.PartialError)) {
 				return scan.ended(err)
 			}
 			scan.partial = scan.partial || err != nil
 			finished = from == 0
-			if err := throttle(0); err != nil || yield.Load() {
+			if err := throttle(0); err != nil || t.yield.Load() {
 				return err
 			}
 		}
 		return nil
 	}
-	m.Loop.Start(&disk.Job{
-		Class: disk.Maintenance,
-		Work:  func() error { return withLiveOf(st, machine, index, scanParts) },
+	m.runInTurn(t, disk.Job{
+		Work: func() error { return withLiveOf(st, machine, index, scanParts) },
 		Done: func(now Now, err error) {
-			s.running = false
 			c.daily.from = from
-			c.daily.yield = nil
 			if finished {
 				c.daily = dailyScan{}
 			}

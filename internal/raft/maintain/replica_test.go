@@ -90,7 +90,6 @@ func (r *replica) send(n int) {
 // step is one iteration of the loop. It returns the new jobs.
 func (r *replica) step() []*disk.Job {
 	r.m.Step(r.now)
-	r.m.StepFetches(r.now)
 	jobs := r.jobs
 	r.jobs = nil
 	return jobs

@@ -226,7 +226,7 @@ func (s *scrubber) enqueue(d store.Damage) bool {
 // them there for a while. Afterwards a scrub finds any damage in them as archive files.
 func (s *scrubber) awaitRetired(m *Maintainer, now Now) {
 	switch {
-	case s.retired == 0 || m.snapshotter.running:
+	case s.retired == 0 || m.scheduler.running():
 	case m.Store.Log().FirstIndex() > s.retired:
 		s.retired = 0
 		s.startSoon()
@@ -248,7 +248,7 @@ func (s *scrubber) first() *damagedFile {
 // repairArchive advances the repair of the first damaged file. One snapshot job finds the missing messages, the
 // scrubber fetches them, and another snapshot job rewrites the file.
 func (s *scrubber) repairArchive(m *Maintainer, now Now) {
-	if m.snapshotter.running {
+	if m.scheduler.running() {
 		return
 	}
 	// The next pass finds a file with damaged references again. The references may be repaired by then.

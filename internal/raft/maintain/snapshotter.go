@@ -24,9 +24,6 @@ const (
 	maxStretch         = 20
 	releasedBytes      = 1 << 10
 	costlyBytes        = 4 << 10
-	// minPause is the shortest sleep of a throttled job. A timer takes a millisecond, and more on a busy machine, so a
-	// sleep for each block of the message index would allow only a tenth of the rate.
-	minPause = 4 * time.Millisecond
 )
 
 // snapshotter decides when to take a snapshot, which allows the start of the log to be truncated. The state is encoded
@@ -40,16 +37,12 @@ type snapshotter struct {
 	costly    uint64         // CostlyChangeCounter.CostlyChanges at the newest snapshot
 	sameIndex bool           // the two newest snapshots have the same index
 	requested int            // number of snapshots to take regardless of size and time
-	scanned   bool           // a part of the daily scan has run since the latest snapshot began
 	encoding  bool           // a snapshot is being encoded
 	flushing  bool           // nobody requested the snapshot in progress, and the machine's buffers were full
-	running   bool           // a job is in progress
 	started   bool           // the first job, which creates the ballast, has been started
 	unsaved   bool           // the latest snapshot failed
 	noSpace   bool           // the latest snapshot or its compaction failed for lack of space
 	snapshot  store.Snapshot // the snapshot in progress
-	stop      *atomic.Bool   // stops the job in progress
-	overflow  *atomic.Bool   // the machine's buffers have overflowed during the latest job
 
 	limits compactionLimits // of the compaction after the newest snapshot
 }
@@ -116,48 +109,29 @@ func buffersFull(machine Machine) bool {
 	return ok && reporter.BuffersFull()
 }
 
-// step starts a snapshot or the daily scan when it is due, or continues encoding the current snapshot.
-func (c *snapshotter) step(m *Maintainer, now Now) {
-	switch {
-	case c.running:
-		if reporter, ok := m.Machine.(BufferReporter); ok && c.overflow != nil && reporter.BuffersOverflow() {
-			c.overflow.Store(true)
-		}
-		if yield := m.completer.daily.yield; yield != nil && c.due(m, now) {
-			yield.Store(true)
-		}
-	case !c.started:
-		c.keepBallast(m)
-	case c.encoding:
-		c.encode(m, now)
-	case m.completer.dailyScanDue(m, now) && !(c.scanned && c.due(m, now)):
-		c.scanned = true
-		m.completer.continueDailyScan(m, now)
-	case c.due(m, now):
-		c.scanned = false
-		c.snapshot = m.Loop.DescribeSnapshot()
-		c.flushing = c.requested == 0 && buffersFull(m.Machine)
-		c.requested = max(c.requested-1, 0)
-		c.encoding = true
-		c.bytes = 0
-		c.released = [2]uint64{c.released[1], released(m.Machine)}
-		c.costly = costlyChanges(m.Machine)
-		m.Machine.StartSnapshot()
-		c.encode(m, now)
-	}
+// begin starts to encode a snapshot. No other task starts until its job has ended.
+func (c *snapshotter) begin(m *Maintainer, now Now) {
+	c.snapshot = m.Loop.DescribeSnapshot()
+	c.flushing = c.requested == 0 && buffersFull(m.Machine)
+	c.requested = max(c.requested-1, 0)
+	c.encoding = true
+	c.bytes = 0
+	c.released = [2]uint64{c.released[1], released(m.Machine)}
+	c.costly = costlyChanges(m.Machine)
+	m.Machine.StartSnapshot()
+	c.encode(m, now)
 }
 
+func (c *snapshotter) ballastDue(*Maintainer, Now) bool { return !c.started }
+
 // keepBallast creates the ballast, the space reserved for a full disk, before the first snapshot is taken.
-func (c *snapshotter) keepBallast(m *Maintainer) {
+func (c *snapshotter) keepBallast(m *Maintainer, _ Now) {
 	c.started = true
 	keep := m.Store.EnsureBallast
 	if m.Loop.State().Space != disk.SpaceOK {
 		keep = m.Store.EnsureReservedBallast
 	}
-	c.running = true
-	c.stop = new(atomic.Bool)
-	m.Loop.Start(&disk.Job{Class: disk.Maintenance, Work: keep, Done: func(_ Now, err error) {
-		c.running = false
+	m.runInTurn(new(turn), disk.Job{Work: keep, Done: func(_ Now, err error) {
 		switch {
 		case err == nil:
 		case disk.IsResourceExhausted(err):
@@ -174,7 +148,6 @@ func (c *snapshotter) encode(m *Maintainer, now Now) {
 		return
 	}
 	c.encoding = false
-	c.running = true
 	c.start(m, now, m.Machine.TakeSnapshot())
 }
 
@@ -184,15 +157,6 @@ func (c *snapshotter) wake(now Now) time.Duration {
 		return now.Mono
 	}
 	return 0
-}
-
-// halt stops the background job, because the files or the state are about to be replaced. It returns true if no job is
-// running. Otherwise the job ends soon.
-func (c *snapshotter) halt() bool {
-	if c.running {
-		c.stop.Store(true)
-	}
-	return !c.running
 }
 
 // replaced records that another replica's snapshot has replaced the state.
@@ -221,8 +185,8 @@ type maintenance struct {
 func (c *snapshotter) start(m *Maintainer, now Now, job SnapshotJob) {
 	snapshot := c.snapshot
 	st := m.Store
-	c.stop = new(atomic.Bool)
-	throttle := m.throttle(m.MaintainRate, c.stop)
+	t := new(turn)
+	throttle := m.throttle(m.MaintainRate, &t.stop)
 	if m.releaseBackups(now) {
 		c.request(compactionsToFree - 1) // after this one
 	}
@@ -240,12 +204,10 @@ func (c *snapshotter) start(m *Maintainer, now Now, job SnapshotJob) {
 	if work.erasure != nil { // a lagging follower must not keep deleted messages on this disk
 		work.keepFrom = max(work.keepFrom, min(work.erasure.Index+1, m.Pins.LowestIndex()))
 	}
-	overflow := new(atomic.Bool)
-	c.overflow = overflow
 	canWait := work.hasSpace && work.damaged == nil && work.erasure == nil && m.Completeness().Complete()
 	saved := false
-	m.Loop.Start(&disk.Job{
-		Class: disk.Maintenance, Bytes: c.bytes,
+	m.runInTurn(t, disk.Job{
+		Bytes: c.bytes,
 		Work: func() error {
 			parts, files, live, err := job.Run(throttle)
 			if err == nil {
@@ -259,7 +221,7 @@ func (c *snapshotter) start(m *Maintainer, now Now, job SnapshotJob) {
 			if err == nil {
 				saved = true
 				if canWait && live != nil {
-					live = interruptibleLive{live, overflow}
+					live = interruptibleLive{live, &t.overflow}
 				}
 				err = work.run(st, live, throttle)
 			}
@@ -271,7 +233,6 @@ func (c *snapshotter) start(m *Maintainer, now Now, job SnapshotJob) {
 		Done: func(now Now, err error) {
 			size := sizeOf(snapshot.Parts)
 			snapshot.Parts = nil
-			c.running = false
 			c.since = now.Mono
 			c.unsaved = !saved
 			if !work.keepDeleted && m.backupPause.lasts(now) {
@@ -402,23 +363,4 @@ func (w *maintenance) compact(st *store.Store, live store.Live, throttle func(in
 		_, err = st.Maintain(live, w.keepFrom, throttle)
 	}
 	return err
-}
-
-// throttle returns a function that limits a background job to about rate bytes per second. The function returns
-// disk.ErrStop once stop is set.
-func (m *Maintainer) throttle(rate int, stop *atomic.Bool) func(int) error {
-	pause := m.Pause
-	owed := time.Duration(0)
-	return func(bytes int) error {
-		if stop != nil && stop.Load() {
-			return disk.ErrStop
-		}
-		if pause == nil || rate <= 0 {
-			return nil
-		}
-		owed += time.Duration(bytes) * time.Second / time.Duration(rate)
-		due := owed.Truncate(minPause)
-		owed -= due
-		return pause(due) // a pause of 0 only checks whether the host is stopping
-	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // The sorter decides when the store sorts the archived segments that mix the backlogs of several queues. It uses only
-// the time that nothing else needs: it runs as the snapshotter's job between snapshots, while the node's disk is not
+// the time that nothing else needs: it is the least urgent task, and runs only while the node's disk is not
 // busy. Each replica sorts on its own, and proposes nothing. See "Sorting" in the store's DESIGN.md.
 
 const (
@@ -65,9 +65,8 @@ type sorter struct {
 
 // sortJob has the signals from the loop to a running job.
 type sortJob struct {
-	busy   atomic.Bool // the node's disk is busy
-	yield  atomic.Bool // a snapshot is due, so the job ends after the current file
-	cancel atomic.Bool // the job ends at once
+	turn
+	busy atomic.Bool // the node's disk is busy
 }
 
 // recordWrite records a write to the log.
@@ -107,23 +106,23 @@ func (s *sorter) refresh(m *Maintainer, now Now) {
 
 func (s *sorter) tick(m *Maintainer, now Now) {
 	s.reportLoad(m, now)
-	c := &m.snapshotter
-	load := m.DiskLoad
-	if !c.running && now.Mono >= s.refreshAt { // a running compaction has segments that it is about to count
+	// A running compaction has segments that it is about to count.
+	if !m.scheduler.running() && now.Mono >= s.refreshAt {
 		s.refresh(m, now)
 	}
 	switch {
 	case s.job != nil:
 		s.steer(m, now)
-	case s.stats.Unsorted == 0 && !s.inLog:
-	case c.running || c.encoding || now.Mono < s.retryAt || !m.maySort(now) || c.due(m, now) || load.Busy(now.Mono):
-	case s.stats.Unsorted == 0:
-		if now.Mono-s.grownAt >= calmFor {
-			s.sealLog(m)
-		}
-	case load.TakeTurn(now.Mono, m.Set):
-		s.start(m)
+	case s.inLog && s.stats.Unsorted == 0 && now.Mono-s.grownAt >= calmFor && !m.Busy() && s.hasTime(m, now):
+		s.sealLog(m)
 	}
+}
+
+func (s *sorter) due(m *Maintainer, now Now) bool { return s.stats.Unsorted > 0 && s.hasTime(m, now) }
+
+// hasTime reports whether neither the replica nor the node needs the disk for something else.
+func (s *sorter) hasTime(m *Maintainer, now Now) bool {
+	return now.Mono >= s.retryAt && m.maySort(now) && !m.snapshotter.due(m, now) && !m.DiskLoad.Busy(now.Mono)
 }
 
 // maySort reports whether the replica has nothing more important to do with its files, and has the space and the
@@ -140,25 +139,22 @@ func (m *Maintainer) maySort(now Now) bool {
 // steer updates the signals of the running job. A snapshot that is only due by time or size waits for one file, or
 // frequent snapshots would prevent all sorting.
 func (s *sorter) steer(m *Maintainer, now Now) {
-	c := &m.snapshotter
-	load := m.DiskLoad
-	due := c.due(m, now)
-	urgent := due && (c.requested > 0 || buffersFull(m.Machine))
-	s.job.busy.Store(load.Busy(now.Mono))
-	s.job.yield.Store(due)
-	if urgent || !m.maySort(now) || !load.TakeTurn(now.Mono, m.Set) {
-		s.job.cancel.Store(true)
+	urgent := s.job.yield.Load() && (m.snapshotter.requested > 0 || buffersFull(m.Machine))
+	s.job.busy.Store(m.DiskLoad.Busy(now.Mono))
+	if urgent || !m.maySort(now) || !m.DiskLoad.TakeTurn(now.Mono, m.Set) {
+		s.job.stop.Store(true)
 	}
 }
 
 // start starts a job that sorts some segments, and then checks that no message is missing, as a compaction does.
-func (s *sorter) start(m *Maintainer) {
-	c := &m.snapshotter
+// It does nothing while another replica of the node sorts.
+func (s *sorter) start(m *Maintainer, now Now) {
+	if !m.DiskLoad.TakeTurn(now.Mono, m.Set) {
+		return
+	}
 	job := new(sortJob)
 	s.job = job
-	c.running = true
-	c.stop = new(atomic.Bool)
-	pace := job.pace(m, c.stop)
+	pace := job.pace(m)
 	st := m.Store
 	machine := m.Machine
 	index := m.Loop.State().SnapshotIndex
@@ -166,15 +162,14 @@ func (s *sorter) start(m *Maintainer) {
 	dueBy := s.dueBy
 	var report store.SortReport
 	sortAndCheck := func(live store.Live) (err error) {
-		live = interruptibleLive{live, &job.cancel}
+		live = interruptibleLive{live, &job.stop}
 		report, err = st.Sort(live, dueBy, pace)
 		if report.Bytes == 0 || job.yield.Load() { // the snapshot's job does the check
 			return err
 		}
 		return cmp.Or(scan.ended(st.MissingAfterChanges(live, pace.Throttle, scan.add)), err)
 	}
-	m.Loop.Start(&disk.Job{
-		Class: disk.Maintenance,
+	m.runInTurn(&job.turn, disk.Job{
 		Work: func() error {
 			if !pace.Begin(st.NextUnsorted(dueBy)) { // loading a large snapshot is expensive
 				return nil
@@ -182,7 +177,6 @@ func (s *sorter) start(m *Maintainer) {
 			return withLiveOf(st, machine, index, sortAndCheck)
 		},
 		Done: func(now Now, err error) {
-			c.running = false
 			m.completer.recordRange(scan)
 			s.finished(m, now, report, err)
 		},
@@ -190,17 +184,17 @@ func (s *sorter) start(m *Maintainer) {
 }
 
 // pace returns the functions with which the store follows the job's signals. They run on the job's goroutine.
-func (j *sortJob) pace(m *Maintainer, stop *atomic.Bool) store.SortPace {
+func (j *sortJob) pace(m *Maintainer) store.SortPace {
 	pause := m.Pause
 	room := m.Room
 	return store.SortPace{
-		Throttle: m.throttle(m.MaintainRate, stop),
+		Throttle: m.throttle(m.MaintainRate, &j.stop),
 		Begin: func(size int64) bool {
-			interrupted := j.busy.Load() || j.yield.Load() || j.cancel.Load()
+			interrupted := j.busy.Load() || j.yield.Load() || j.stop.Load()
 			return !interrupted && (room == nil || room() >= sortRoom*uint64(size))
 		},
 		Step: func() error {
-			for pauses := 0; !j.cancel.Load() && !stop.Load(); pauses++ {
+			for pauses := 0; !j.stop.Load(); pauses++ {
 				if !j.busy.Load() {
 					return nil
 				}

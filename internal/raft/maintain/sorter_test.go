@@ -1,7 +1,6 @@
 package maintain
 
 import (
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,7 +18,7 @@ func TestStepOfASortWaitsForABusyDisk(t *testing.T) {
 	}{
 		{"the disk becomes free", func(j *sortJob) { j.busy.Store(false) }, 3, nil},
 		{"a snapshot becomes due", func(j *sortJob) { j.yield.Store(true) }, 3, disk.ErrStop},
-		{"the job is cancelled", func(j *sortJob) { j.cancel.Store(true) }, 3, disk.ErrStop},
+		{"the job is cancelled", func(j *sortJob) { j.stop.Store(true) }, 3, disk.ErrStop},
 		{"the disk stays busy", func(*sortJob) {}, maxSortPauses, disk.ErrStop},
 	} {
 		job := new(sortJob)
@@ -32,7 +31,7 @@ func TestStepOfASortWaitsForABusyDisk(t *testing.T) {
 			}
 			return nil
 		}})
-		require.Equal(t, row.err, job.pace(m, new(atomic.Bool)).Step(), row.name)
+		require.Equal(t, row.err, job.pace(m).Step(), row.name)
 		require.Equal(t, row.pauses, pauses, row.name)
 	}
 }

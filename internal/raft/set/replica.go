@@ -418,7 +418,6 @@ func (r *Replica) turn(now Now) {
 	r.files.Step(now)
 	r.stepRepair(now)
 	r.catchUp.step(r)
-	r.files.StepFetches(now)
 	r.fetcher.Run(now, r.others, func(to api.NodeID, q fetch.Request) {
 		r.envelopes = append(r.envelopes, r.envelope(now, to, Message{Request: &q}))
 	})
