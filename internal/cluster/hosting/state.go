@@ -94,7 +94,7 @@ func (h *Replica) State(ctx context.Context, table *meta.Table, remoteLeader api
 	if out.Leader == 0 {
 		out.RemoteLeader = remoteLeader
 	}
-	for _, d := range h.Store.Damage() {
+	for _, d := range s.Damage {
 		out.Damage = append(out.Damage, adminapi.Damage{File: d.File, Offset: d.Offset, Kind: d.Kind.String(), Why: d.Why})
 	}
 	if h.Service != nil {

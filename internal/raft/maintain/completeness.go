@@ -22,29 +22,6 @@ const (
 	RefetchDelay = 10 * time.Second
 )
 
-// Completeness says whether a replica has the messages that its state needs.
-type Completeness struct {
-	// Checking is true while that is unknown: the files have not been scanned yet, or damage is being examined.
-	Checking bool
-	// Missing counts the messages that the replica lacks and another replica may have. There may be more.
-	Missing int
-	// LostFiles counts the files that are absent and not repaired yet. Invariant: if it is not 0, Checking is true.
-	LostFiles int
-}
-
-// Complete reports whether the replica is known to have every message that any replica can supply.
-func (c Completeness) Complete() bool { return !c.Checking && c.Missing == 0 }
-
-// Completeness says whether the replica counts as a copy of the data.
-func (m *Maintainer) Completeness() Completeness {
-	c := m.scrub.completeness()
-	c.LostFiles = m.files.lost
-	logInDoubt := m.Loop.State().RepairPending || len(m.scrub.suspects) > 0 || m.scrub.checking
-	c.Checking = c.Checking || !m.completer.scanned || logInDoubt || c.LostFiles > 0
-	c.Missing = max(c.Missing, len(m.completer.missing)) // both count the messages of a file that is gone
-	return c
-}
-
 // completer finds the messages that the replica lacks, and fetches them. Nothing is stored, so the zero value, with
 // which a replica starts, means that the files must be scanned.
 type completer struct {

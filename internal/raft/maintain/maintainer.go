@@ -66,8 +66,9 @@ type Maintainer struct {
 	eraser      eraser
 	sorter      sorter
 
-	storeJobs   int         // jobs that store fetched messages
-	backupPause backupPause // after a full disk has released the pin of a backup
+	damage      []store.Damage // Store.Damage after the latest turn; that call may wait for the disk
+	storeJobs   int            // jobs that store fetched messages
+	backupPause backupPause    // after a full disk has released the pin of a backup
 }
 
 // New returns a Maintainer. Start must be called before any other method.
@@ -89,7 +90,8 @@ func New(cfg Config) *Maintainer {
 func (m *Maintainer) Start(index uint64, size int) {
 	m.snapshotter.replaced(Now{}, index, size)
 	m.sorter.refresh(m, Now{})
-	m.scrub.handleDamage(m, Now{}, m.Store.Damage()) // a new snapshot replaces the damaged file, after any repair
+	m.damage = m.Store.Damage()
+	m.scrub.handleDamage(m, Now{}, m.damage) // a new snapshot replaces the damaged file, after any repair
 	m.scrub.marked = m.Store.MarkedDamaged()
 	if m.scrub.marked {
 		m.scrub.distrust(m)

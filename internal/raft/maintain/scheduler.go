@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/raft/disk"
+	"github.com/opencmq/cmq/internal/store"
 )
 
 // task is a kind of work that changes the archive or the snapshots, or needs them to stay as they are. Tasks take
@@ -109,10 +110,21 @@ func (m *Maintainer) runInTurn(t *turn, job disk.Job) {
 		panic("BUG: two maintenance jobs run at once")
 	}
 	m.scheduler.turn = t
-	m.Loop.Start(&disk.Job{Class: disk.Maintenance, Bytes: job.Bytes, Work: job.Work, Done: func(now Now, err error) {
-		m.scheduler.turn = nil
-		job.Done(now, err)
-	}})
+	st := m.Store
+	var damage []store.Damage
+	m.Loop.Start(&disk.Job{
+		Class: disk.Maintenance, Bytes: job.Bytes,
+		Work: func() error {
+			err := job.Work()
+			damage = st.Damage()
+			return err
+		},
+		Done: func(now Now, err error) {
+			m.scheduler.turn = nil
+			m.damage = damage
+			job.Done(now, err)
+		},
+	})
 }
 
 // minPause is the shortest sleep of a throttled job. A timer takes a millisecond, and more on a busy machine, so a

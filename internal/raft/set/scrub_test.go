@@ -165,3 +165,17 @@ func TestBackupMustAskAgainWhileAReplicaWithTheMessageIsDown(t *testing.T) {
 	c.crash(3)
 	require.Equal(t, fetch.Retry, ask(messages).Verdict)
 }
+
+func TestDamageFoundAtTheStartIsListedUntilItIsRepaired(t *testing.T) {
+	c, _ := withSettledArchive(t)
+	m := c.members[2]
+	m.removeOldest(t, ".arc")
+	c.restart(2)
+	needs := m.r.Status(c.clock()).Needs
+	require.Len(t, needs.Damage, 1)
+	require.False(t, needs.Messages.Complete())
+	c.elapse(2 * maintain.RefetchDelay)
+	needs = m.r.Status(c.clock()).Needs
+	require.Empty(t, needs.Damage)
+	require.True(t, needs.Messages.Complete())
+}
