@@ -91,7 +91,9 @@ type Machine struct {
 	feeds   exporter
 	mirrors *mirroring.Sender
 	guard   mirrorGuard
-	forks   map[api.ShardID]forkHandles // see mayBeUndone
+	forks   map[api.ShardID]forkHandles // see undone.go
+
+	undoneChecks []undoneCheck // replies that wait for a fork snapshot; that of the first is being decoded
 
 	forkRelease forkRelease
 
@@ -290,6 +292,9 @@ func (m *Machine) Follow() {
 func (m *Machine) Close() {
 	m.Follow()
 	m.Abandon()
+	for _, check := range m.undoneChecks {
+		check.call.finish(nil, api.ErrUnknownOutcome)
+	}
 	m.memory.closed = true
 	m.chargeMemory(queue.Memory{}, 0)
 	m.chargeQueued(0)
@@ -312,7 +317,7 @@ func (m *Machine) Abandon() {
 // OwesReplies implements set.ReplyHolder.
 func (m *Machine) OwesReplies() bool {
 	hasCalls := func(p proposal) bool { return len(p.calls) > 0 }
-	return slices.ContainsFunc(m.pending, hasCalls) || m.mirrors.HoldsReplies()
+	return slices.ContainsFunc(m.pending, hasCalls) || m.mirrors.HoldsReplies() || len(m.undoneChecks) > 0
 }
 
 // Time implements set.Machine.

@@ -60,7 +60,7 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		m.completeReceive(s, c, r)
 	case *api.Delete, *api.ChangeVisibility, *api.DeadLetterNow:
 		m.expiry.recheckRewindWindow(s)
-		c.finish(m.handledByReceipt(c, r), nil)
+		m.answerByReceipt(c, r)
 	case *api.Release:
 		m.stats.Released.Add(uint64(len(call.Handles)))
 		c.finish(handled(r), nil)

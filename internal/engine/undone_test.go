@@ -23,6 +23,16 @@ func TestDeleteOfAnUndoneDeliveryIsMarked(t *testing.T) {
 		return p.b.do(api.Request{Call: &api.Delete{Handles: []api.Handle{m.Handle}, Receipts: []api.Receipt{m.Receipt}}}).Errors[0]
 	}
 
+	first, _ := p.b.submit(api.Request{Call: &api.Delete{
+		Handles: []api.Handle{undone[0].Handle}, Receipts: []api.Receipt{undone[0].Receipt},
+	}})
+	p.b.propose()
+	p.b.applyHeld()
+	require.Zero(t, first.n, "the fork snapshot is decoded off the loop")
+	require.True(t, p.b.m.OwesReplies())
+	p.b.runBackground()
+	require.Equal(t, []*api.Error{api.ErrHandleUndone}, first.got.Reply.Errors)
+
 	require.Equal(t, api.ErrMessageGone, remove(replicated[0]), "a repeated delete")
 	require.Nil(t, remove(replicated[1]))
 	require.Equal(t, api.ErrMessageGone, remove(replicated[1]), "a repeated delete")
