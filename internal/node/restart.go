@@ -21,6 +21,16 @@ func (n *Node) buildRestartCheck() {
 			_, err := sms.New(g, n.sender.Web)
 			return err
 		},
-		Clock: n.clock, Logger: n.log,
+		RepairIdentity: n.repairIdentity,
+		Clock:          n.clock, Logger: n.log,
 	})
+}
+
+// repairIdentity writes the identity file again if it is lost. Without it the node could not start.
+func (n *Node) repairIdentity() error {
+	rewritten, err := n.identity.Repair()
+	if rewritten {
+		n.log.Warn("identity.json was missing, damaged or outdated; the node has written it again")
+	}
+	return err
 }

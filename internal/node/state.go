@@ -78,8 +78,10 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	return out
 }
 
-// checkFiles makes all replicas check that their files exist, and reports whether all have done so.
+// checkFiles repairs the identity file, makes all replicas look for lost files, and reports whether all that has ended.
 func (n *Node) checkFiles(ctx context.Context) bool {
+	identity := make(chan error, 1)
+	go func() { identity <- n.repairIdentity() }() // a disk that hangs must not delay the node's state beyond ctx
 	var failed atomic.Bool
 	var wg sync.WaitGroup
 	for _, h := range n.sets.All() {
@@ -90,7 +92,12 @@ func (n *Node) checkFiles(ctx context.Context) bool {
 		})
 	}
 	wg.Wait()
-	return !failed.Load()
+	select {
+	case err := <-identity:
+		return err == nil && !failed.Load()
+	case <-ctx.Done():
+		return false
+	}
 }
 
 func (n *Node) backlogSigning() adminapi.BacklogSigning {

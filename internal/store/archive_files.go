@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/store/archive"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
@@ -45,6 +46,9 @@ type archivedFile struct {
 	message   messageReader
 	used      atomic.Int64 // value of archiveFiles.clock at the last use; 0: not open
 	liveCount *liveCount   // nil: not counted yet
+
+	lost atomic.Bool              // the file under its name is not this file; see Store.examine
+	seen atomic.Pointer[vfs.Info] // at the latest look that found the file whole; nil if there was none
 
 	// sortFrom is the result of mixture.sortFrom for a segment, or never if sorting it has failed. It is nil for other
 	// files, and until the segment is counted.

@@ -14,17 +14,18 @@ type Kind uint8
 
 // The kinds of files.
 const (
-	KindLog      Kind = iota + 1 // a log segment: its entries are fetched from peers, see Log.Rebuild
-	KindArchive                  // a file of the archive: see Rewrite
-	KindSnapshot                 // a snapshot: the next snapshot replaces it
-	KindRefs                     // a reference file: package msgindex knows which references are lost
-	KindManifest                 // the manifest: the next change replaces it
-	KindSpare                    // the preallocated next segment: see Log.RenewSpare
+	KindLog       Kind = iota + 1 // a log segment: its entries are fetched from peers, see Log.Rebuild
+	KindArchive                   // a file of the archive: see Rewrite
+	KindSnapshot                  // a snapshot: the next snapshot replaces it
+	KindRefs                      // a reference file: package msgindex knows which references are lost
+	KindManifest                  // the manifest: the next change replaces it
+	KindSpare                     // the preallocated next segment: see Log.RenewSpare
+	KindHardState                 // the term and vote: see Log.RenewHardState
 )
 
 // String returns the name of the kind. "image" is the released name of a snapshot.
 func (k Kind) String() string {
-	return [...]string{"?", "log", "archive", "image", "references", "manifest", "spare"}[min(int(k), 6)]
+	return [...]string{"?", "log", "archive", "image", "references", "manifest", "spare", "hardstate"}[min(k, 7)]
 }
 
 // Damage describes a file whose content differs from what was written.
@@ -38,7 +39,7 @@ type Damage struct {
 	// AwaitingRestore is set if the set's only replica has lost the whole file. The operator may still restore the file, so it must
 	// not be rewritten.
 	AwaitingRestore bool
-	// Absent is set if the file does not exist. A scrub sets it only for KindLog.
+	// Absent is set if a scrub finds that a file of KindLog does not exist.
 	Absent bool
 }
 

@@ -1,93 +1,150 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
+	"path/filepath"
 	"slices"
 
+	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/store/segment"
 )
 
-// LostFiles returns the files that the store needs and that are not in its directory. Reads and writes do not notice
-// such a loss while the file is open. LostFiles reads the directory once, and opens no file unless one is lost. Any
-// goroutine may call it.
+// LostFiles returns the files that the store needs and that another program has deleted, cut short or replaced with an
+// older copy. Reads and writes do not notice such a loss while the file is open. LostFiles continues after an I/O
+// error, and also returns the first. Any goroutine may call it.
 //
-// Compaction removes a file only after the manifest has stopped listing it. So a file is lost if it is absent, and is
-// still needed afterwards.
+// It costs a Stat for each file of the archive and the snapshots, and a few reads for each other file.
+//
+// Compaction removes a file only after the manifest has stopped listing it. So a file is lost only if it is still
+// needed after the check.
 func (s *Store) LostFiles() ([]Damage, error) {
-	needed := s.neededFiles()
-	names, err := s.fs.ReadDir(s.dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+	c := &fileCheck{s: s}
+	c.checkLog() // first, because its segments move to the archive
+	for _, p := range s.archiveFiles.all() {
+		why, err := s.examine(p)
+		d := Damage{File: p.name, Kind: KindArchive, Number: p.key, Lo: p.lo, Hi: p.hi}
+		d.AwaitingRestore = why != "" && s.awaitingRestore(p) // false if the file is open, so that it can be copied
+		c.add(d, why, err)
 	}
-	absent := map[string]bool{}
-	for _, d := range needed {
-		if _, found := slices.BinarySearch(names, d.File); found {
-			continue
-		}
-		_, err := s.fs.Stat(s.path(d.File)) // a listing may omit a file that is replaced meanwhile
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
-		}
-		absent[d.File] = err != nil
+	c.checkSnapshots()
+	why, err := s.manifestDamage()
+	c.add(Damage{File: manifestName, Kind: KindManifest}, why, err)
+	if len(c.lost) == 0 {
+		return nil, c.err
 	}
-	if len(absent) == 0 {
-		return nil, nil
-	}
-	lost := slices.DeleteFunc(s.neededFiles(), func(d Damage) bool { return !absent[d.File] })
-	for i := range lost {
-		d := &lost[i]
-		d.AwaitingRestore = s.onlyOperatorCanRestore(d)
-		d.File = s.path(d.File)
-		d.Why = "the file is missing"
-		d.Absent = true
-	}
-	return lost, nil
-}
-
-// neededFiles describes each file that the manifest or the log lists. Damage.File is the name without the directory.
-func (s *Store) neededFiles() []Damage {
-	first, last := s.log.Numbers()
 	m := s.manifest()
-	files := []Damage{{File: manifestName, Kind: KindManifest}}
-	for number := max(first, m.first); number <= last; number++ { // the manifest drops a segment before the log does
-		info := segment.Info{Number: number}
-		files = append(files, Damage{File: info.Name(), Kind: KindLog, Number: number})
-	}
-	archived := func(name string, number, lo, hi uint64) {
-		files = append(files, Damage{File: name, Kind: KindArchive, Number: archiveKey(name, number), Lo: lo, Hi: hi})
-	}
-	for _, i := range m.segments {
-		archived(i.Name(), i.Number, i.First, i.Last+1)
-	}
-	for _, i := range m.files {
-		archived(i.Name(), i.Number, i.Lo, i.Hi)
-	}
-	if newest := m.newest(); newest != nil {
-		files = append(files, Damage{File: newest.Name(), Kind: KindSnapshot, Number: newest.Number})
-		for _, f := range newest.refs {
-			files = append(files, Damage{File: f.Name, Kind: KindRefs})
+	listed := m.names()
+	lost := slices.DeleteFunc(c.lost, func(d Damage) bool {
+		switch d.Kind {
+		case KindLog:
+			return d.Number < m.first // the manifest drops a segment before the log does
+		case KindArchive, KindSnapshot, KindRefs:
+			return !listed[d.File]
 		}
-		for _, name := range filesOnlyOf(m.snapshots, []snapshot{*newest}) {
-			files = append(files, Damage{File: name, Kind: KindSnapshot, Number: m.snapshots[0].Number})
-		}
+		return false
+	})
+	for i := range lost {
+		lost[i].File = s.path(lost[i].File)
 	}
-	return files
+	return lost, c.err
 }
 
-// onlyOperatorCanRestore computes Damage.AwaitingRestore for a lost file.
-func (s *Store) onlyOperatorCanRestore(d *Damage) bool {
-	if d.Kind != KindArchive {
-		return d.Kind == KindRefs && s.FileMayBeRestored(d.File)
+// fileCheck is the state of one call of LostFiles.
+type fileCheck struct {
+	s    *Store
+	lost []Damage // File is the name without the directory
+	err  error
+}
+
+// add takes the result of the check of one file.
+func (c *fileCheck) add(d Damage, why string, err error) {
+	c.err = cmp.Or(c.err, err)
+	if why != "" {
+		d.Why = why
+		c.lost = append(c.lost, d)
 	}
-	awaiting := s.FileMayBeRestored(d.File)
-	s.archiveFiles.covering(d.Lo, func(p *archivedFile) bool {
-		if p.key == d.Number {
-			awaiting = s.awaitingRestore(p) // false if the file is still open, so that it can be copied
-		}
-		return p.key != d.Number
+}
+
+func (c *fileCheck) checkLog() {
+	log := c.s.log
+	c.err = log.CheckFiles(func(number uint64, why string) {
+		info := segment.Info{Number: number}
+		c.add(Damage{File: info.Name(), Kind: KindLog, Number: number}, why, nil)
 	})
-	return awaiting
+	holes, err := log.VerifySpare()
+	c.err = cmp.Or(c.err, err)
+	for _, h := range holes {
+		c.add(Damage{File: filepath.Base(h.File), Kind: KindSpare}, h.Why, nil)
+	}
+	why, err := log.CheckHardState()
+	c.add(Damage{File: segment.HardStateFile, Kind: KindHardState}, why, err)
+}
+
+// checkSnapshots checks only sizes. These files are written once, so an older copy is shorter or equal.
+func (c *fileCheck) checkSnapshots() {
+	m := c.s.manifest()
+	seen := map[string]bool{}
+	check := func(d Damage, size int64) {
+		if seen[d.File] {
+			return
+		}
+		seen[d.File] = true
+		_, why, err := c.s.checkSize(d.File, size)
+		d.AwaitingRestore = why != "" && d.Kind == KindRefs && c.s.FileMayBeRestored(d.File)
+		c.add(d, why, err)
+	}
+	for i, img := range slices.Backward(m.snapshots) {
+		check(Damage{File: img.Name(), Kind: KindSnapshot, Number: img.Number}, img.Size)
+		for _, f := range img.refs {
+			d := Damage{File: f.Name, Kind: KindRefs}
+			if i < len(m.snapshots)-1 { // no queue reads it, so new snapshots replace it
+				d = Damage{File: f.Name, Kind: KindSnapshot, Number: img.Number}
+			}
+			check(d, f.Size)
+		}
+	}
+}
+
+const whyAbsent = "the file is missing"
+
+// checkSize says why a file does not have the size that was written, or returns "".
+func (s *Store) checkSize(name string, size int64) (info vfs.Info, why string, err error) {
+	info, err = s.fs.Stat(s.path(name))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return info, whyAbsent, nil
+	case err == nil && info.Size < size:
+		return info, describeMismatch(nil, info.Size, size), nil
+	}
+	return info, "", err
+}
+
+// examine says why an archived file is lost now, or returns "", and records that in p.lost. An open file stays readable
+// after it was deleted, but only until it is closed, so it is no copy of its messages.
+//
+// An older copy of a segment has its preallocated size. So a segment is read if it has changed since the last look.
+func (s *Store) examine(p *archivedFile) (why string, err error) {
+	info, why, err := s.checkSize(p.name, p.size)
+	if seen := p.seen.Load(); why == "" && err == nil && p.segment != nil && (seen == nil || *seen != info) {
+		err = p.segment.CheckFile()
+		if damage, ok := errors.AsType[*segment.DamageError](err); ok {
+			why = damage.Why
+		} else if errors.Is(err, fs.ErrNotExist) {
+			why = whyAbsent
+		} else if err == nil {
+			p.seen.Store(&info)
+		}
+	}
+	if why == "" && err != nil {
+		return "", err // the error says nothing about the file
+	}
+	lost := why != ""
+	if p.lost.Swap(lost) != lost {
+		s.changed.add(p.entries())
+	}
+	return why, nil
 }
 
 // isAbsent reports whether a file of the store is known not to exist.

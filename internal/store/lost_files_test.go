@@ -11,22 +11,23 @@ import (
 	"github.com/opencmq/cmq/internal/store/segment"
 )
 
-// beforeListing calls a function before each ReadDir.
-type beforeListing struct {
+// beforeStat calls a function before each Stat.
+type beforeStat struct {
 	vfs.FS
 	call func()
 }
 
-func (f *beforeListing) ReadDir(dir string) ([]string, error) {
+func (f *beforeStat) Stat(name string) (vfs.Info, error) {
 	f.call()
-	return f.FS.ReadDir(dir)
+	return f.FS.Stat(name)
 }
 
 func TestCompactionDuringTheCheckIsNoLoss(t *testing.T) {
 	disk := newTestDisk(1)
-	fsys := &beforeListing{disk.Mount(), func() {}}
+	fsys := &beforeStat{disk.Mount(), func() {}}
 	s := withDeadFiles(t, fsys, "set")
 	fsys.call = func() {
+		fsys.call = func() {}
 		r, err := s.Maintain(last(), 1<<60, noThrottle)
 		require.NoError(t, err)
 		require.NotZero(t, r.Dropped)
@@ -55,6 +56,7 @@ func TestLostFilesNamesTheKindOfEachFile(t *testing.T) {
 		"refs-0000000001.chunk":                KindSnapshot,
 		"refs-0000000002.chunk":                KindRefs,
 		manifestName:                           KindManifest,
+		segment.HardStateFile:                  KindHardState,
 	} {
 		require.NoError(t, s.fs.Rename(s.path(name), s.path("away")))
 		lost, err := s.LostFiles()

@@ -94,18 +94,12 @@ func (s *Store) Has(ref Ref, committed uint64) bool {
 	has := false
 	s.archiveFiles.covering(ref.Index, func(p *archivedFile) bool {
 		s.archiveFiles.touch(p)
-		if !s.isLost(p.key) {
+		if !p.lost.Load() {
 			has, _ = p.has(ref) // an unreadable file counts as not having the message
 		}
 		return !has
 	})
 	return has
-}
-
-func (s *Store) isLost(key uint64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.lostFiles[key]
 }
 
 // maxFetchedFileSize is the size limit of a file of fetched messages.
@@ -182,9 +176,6 @@ func (s *Store) discard(out []*archivedFile) error {
 	for _, p := range out {
 		s.changed.add(p.entries())
 		err = errors.Join(err, p.close())
-		s.mu.Lock()
-		delete(s.lostFiles, p.key)
-		s.mu.Unlock()
 	}
 	s.sweep()
 	return err

@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"errors"
-	"io/fs"
 	"math"
 	"math/bits"
 
@@ -98,22 +97,10 @@ func (s *Store) Suspect(index uint64) {
 	})
 }
 
-// noteLostFiles records which archived files are missing or too short now. An open file stays readable after it was
-// deleted, but only until it is closed, so it is no copy of its messages.
+// noteLostFiles records which archived files are lost now.
 func (s *Store) noteLostFiles() {
 	for _, p := range s.archiveFiles.all() {
-		info, err := s.fs.Stat(s.path(p.name))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			continue // the error says nothing about the file
-		}
-		lost := err != nil || info.Size < p.size
-		if lost == s.isLost(p.key) {
-			continue
-		}
-		s.mu.Lock()
-		s.lostFiles[p.key] = lost
-		s.mu.Unlock()
-		s.changed.add(p.entries())
+		_, _ = s.examine(p) // after an error, the earlier result stays
 	}
 }
 
@@ -175,7 +162,7 @@ func (s *Store) missingIn(live Live, lo, hi uint64, throttle func(bytes int) err
 // segmentRanges returns the entries that are in the log, or in an archived segment that is not lost.
 func (s *Store) segmentRanges() (ranges indexRanges) {
 	for _, p := range s.archiveFiles.all() {
-		if p.segment != nil && !s.isLost(p.key) {
+		if p.segment != nil && !p.lost.Load() {
 			ranges = ranges.with(p.entries())
 		}
 	}
@@ -185,7 +172,7 @@ func (s *Store) segmentRanges() (ranges indexRanges) {
 // unlisted returns those slots of a bitmap that are in the index of no file of package archive.
 func (s *Store) unlisted(w refWord, slots uint64) uint64 {
 	s.archiveFiles.covering(w.index, func(p *archivedFile) bool {
-		if p.file != nil && !s.isLost(p.key) {
+		if p.file != nil && !p.lost.Load() {
 			s.archiveFiles.touch(p)
 			slots = p.file.Unlisted(w.ref(0), slots)
 		}

@@ -264,24 +264,30 @@ func (s *Store) reconcileSnapshots() error {
 func (s *Store) openArchive() {
 	m := &s.man
 	for _, info := range m.segments {
-		s.archiveFiles.add(newArchivedSegment(segment.OpenSealed(s.fs, s.dir, s.opt.Options, info), s.opt.Message))
-		s.checkArchivedFile(info.Name(), info.Number, info.First, info.Last+1, info.Size)
+		s.addOpened(newArchivedSegment(segment.OpenSealed(s.fs, s.dir, s.opt.Options, info), s.opt.Message))
 	}
 	for _, info := range m.files {
-		s.archiveFiles.add(newArchivedFile(archive.Open(s.fs, s.dir, s.archiveID(), info)))
-		s.checkArchivedFile(info.Name(), info.Number, info.Lo, info.Hi, info.Size)
+		s.addOpened(newArchivedFile(archive.Open(s.fs, s.dir, s.archiveID(), info)))
 	}
 	s.archiveFiles.limit = s.opt.OpenFiles
 }
 
-func (s *Store) checkArchivedFile(name string, number, lo, hi uint64, size int64) {
-	info, err := s.fs.Stat(s.path(name))
-	if err == nil && info.Size >= size {
+// addOpened adds a file that the manifest lists to the archive. It checks only the size, so that a start reads no
+// archived file.
+func (s *Store) addOpened(p *archivedFile) {
+	s.archiveFiles.add(p)
+	info, err := s.fs.Stat(s.path(p.name))
+	if err == nil && info.Size == p.size {
+		p.seen.Store(&info)
+	}
+	if err == nil && info.Size >= p.size {
 		return
 	}
-	key := archiveKey(name, number)
-	s.lostFiles[key] = true
-	s.damage = append(s.damage, Damage{File: s.path(name), Kind: KindArchive, Number: key, Lo: lo, Hi: hi, Why: describeMismatch(err, info.Size, size)})
+	p.lost.Store(true)
+	s.damage = append(s.damage, Damage{
+		File: s.path(p.name), Kind: KindArchive, Number: p.key, Lo: p.lo, Hi: p.hi,
+		Why: describeMismatch(err, info.Size, p.size),
+	})
 }
 
 // archiveKey returns a unique key for an archived file. A segment and an archive file may have the same number.

@@ -157,7 +157,6 @@ type Store struct {
 	// files as dead.
 	discarded []snapshot
 	dead      map[string]bool // dead files that may still be on disk
-	lostFiles map[uint64]bool // archived files that are missing or too short, by archiveKey
 
 	newestIndex atomic.Uint64
 }
@@ -195,7 +194,7 @@ func newStore(fsys vfs.FS, dir string, opt Options, lock io.Closer) *Store {
 		opt.Serial = func(f func() error) error { return f() }
 	}
 	opt.OpenFiles = cmp.Or(opt.OpenFiles, 128)
-	s := &Store{dir: dir, opt: opt, lock: lock, next: 1, pins: map[uint64]int{}, dead: map[string]bool{}, lostFiles: map[uint64]bool{}}
+	s := &Store{dir: dir, opt: opt, lock: lock, next: 1, pins: map[uint64]int{}, dead: map[string]bool{}}
 	s.opt.MakeRoom = s.makeRoomForLog
 	s.opt.BeforeSpare = s.growSegments
 	s.onlyReplica.Store(opt.SingleReplica)

@@ -121,7 +121,7 @@ func (h *membershipHandlers) isReady(ctx context.Context, id api.NodeID) bool {
 
 // statesWithLeaders fetches the states of all nodes. While a set has no leader or a replica is settling, it
 // retries until retryCtx ends. The nodes that share a set with the stopping node check their files once; unchecked
-// lists those that have not done so.
+// lists those that have not done so. The stopping node checks too, because that restores its identity and its votes.
 func (h *membershipHandlers) statesWithLeaders(
 	ctx, retryCtx context.Context, table *meta.Table, stopping api.NodeID,
 ) (states *nodeStates, unchecked []api.NodeID) {
@@ -131,12 +131,13 @@ func (h *membershipHandlers) statesWithLeaders(
 			unchecked = append(unchecked, o.ID)
 		}
 	}
+	unchecked = append(unchecked, stopping)
 	for {
 		attemptCtx, cancel := withTimeout(ctx, stateTimeout)
 		states = h.fetchStates(attemptCtx, table, unchecked...)
 		cancel()
 		unchecked = slices.DeleteFunc(unchecked, func(id api.NodeID) bool {
-			return states.byNode[id] != nil && states.byNode[id].FilesChecked
+			return id == stopping || (states.byNode[id] != nil && states.byNode[id].FilesChecked)
 		})
 		leaderless := slices.ContainsFunc(table.Sets(), func(s *api.Set) bool { return states.leader(s.ID) == nil })
 		if retryCtx.Err() != nil || (!leaderless && !states.settling(stopping)) {

@@ -140,7 +140,8 @@ type inode struct {
 	lost    bool     // a sync failed: live shows data that will never be durable
 	listed  bool     // in Disk.unsynced
 
-	bad map[int64]bool // unreadable sectors
+	bad      map[int64]bool // unreadable sectors
+	modified int64          // Info.Modified: the number of the latest external change of the whole file
 }
 
 func newFile() *inode {

@@ -91,7 +91,7 @@ func (d *Disk) Shorten(name string, size int64) error {
 		}
 	}
 	n.clearBadSectors(size, maxOffset)
-	d.countFileDamage()
+	d.countFileDamage(n)
 	return nil
 }
 
@@ -123,7 +123,7 @@ func (d *Disk) Exchange(one, other string) error {
 	x, y := a.live[nameA].copy(), b.live[nameB].copy()
 	a.put(nameA, y)
 	b.put(nameB, x)
-	d.countFileDamage()
+	d.countFileDamage(x, y)
 	return nil
 }
 
@@ -153,14 +153,18 @@ func (d *Disk) Restore(k *SavedCopy, name string) error {
 	if base == "" {
 		return fail("put", name, syscall.EBUSY)
 	}
-	dir.dir.put(base, k.node.copy())
-	d.countFileDamage()
+	n := k.node.copy()
+	dir.dir.put(base, n)
+	d.countFileDamage(n)
 	return nil
 }
 
 // countFileDamage counts an external change of a whole file, and recomputes the used space.
-func (d *Disk) countFileDamage() {
+func (d *Disk) countFileDamage(changed ...*inode) {
 	d.faults.counts.WholeFiles++
+	for _, n := range changed {
+		n.modified = int64(d.faults.counts.WholeFiles)
+	}
 	d.used, d.nodes = sizes(d.root)
 }
 

@@ -48,7 +48,7 @@ func (osFS) Stat(name string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	return Info{Size: info.Size(), Dir: info.IsDir(), Links: links(info)}, nil
+	return Info{Size: info.Size(), Dir: info.IsDir(), Links: links(info), Modified: info.ModTime().UnixNano()}, nil
 }
 
 func (osFS) SyncDir(dir string) error {

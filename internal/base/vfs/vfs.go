@@ -63,6 +63,8 @@ type Info struct {
 	Dir  bool
 	// Links is the file's number of hard links, which is 1 unless another program has added some. It has no meaning for a directory.
 	Links uint64
+	// Modified changes when another program writes or replaces the file. Only its equality has a meaning.
+	Modified int64
 }
 
 // File is an open file. Reads may run concurrently with writes. A concurrent Close makes a read fail with os.ErrClosed.

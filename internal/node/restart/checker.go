@@ -73,6 +73,8 @@ type Config struct {
 	// NeedsCredentials reports whether the other nodes reject a node that has neither a secret nor a certificate.
 	NeedsCredentials func() bool
 	CheckSMS         func(sms.Gateway) error
+	// RepairIdentity returns an error unless the data directory has the node's identity afterwards.
+	RepairIdentity func() error
 
 	Clock  clock.Clock
 	Logger *slog.Logger

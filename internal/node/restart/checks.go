@@ -48,6 +48,10 @@ func (c *Checker) checkIdentity(next Identity) []problem {
 	if next != c.cfg.Running {
 		return []problem{{summary: "node.id, cluster.name or site.number no longer matches the data directory"}}
 	}
+	if err := c.cfg.RepairIdentity(); err != nil {
+		const summary = "identity.json is missing or wrong, and the node could not write it again"
+		return []problem{{summary: summary + seeLog, cause: err}}
+	}
 	return nil
 }
 

@@ -2,6 +2,7 @@ package maintain
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/raft/disk"
@@ -10,21 +11,27 @@ import (
 )
 
 const (
-	// fileCheckPause is the time between two checks that the files exist. One check reads one directory. It is also the
-	// time after which a repair that has not brought a file back starts again.
+	// fileCheckPause is the time between two checks for lost files. It is also the time
+	// after which a repair that has not brought a file back starts again.
 	fileCheckPause = time.Minute
 	// lostFilePause replaces fileCheckPause while files are lost, because only a check ends the loss.
 	lostFilePause = time.Second
+	// A requested check is slow after slowCheck, which is less than its caller waits. The next caller gets its result
+	// within slowResultFor, or else no caller would ever get one.
+	slowCheck     = 2 * time.Second
+	slowResultFor = 30 * time.Second
 )
 
-// fileChecker finds files that another program has deleted, and repairs them. The replica would not notice otherwise:
-// it keeps writing to an open file, and a scrub takes hours or is turned off. See "Lost files" in DESIGN.md.
+// fileChecker finds files that another program has deleted, cut short or replaced, and repairs them. The replica would
+// not notice otherwise: it keeps writing to an open file, and a scrub takes hours or is turned off. See "Lost files" in
+// DESIGN.md.
 type fileChecker struct {
 	next      time.Duration // when the next check is due; 0 before the first turn
 	running   bool
 	requested *FileCheck // for callers that wait; it starts after their call, so never while running is set
+	awaited   *FileCheck // the newest check of CheckFiles, until a caller has got its result
 
-	lost    int                   // files that the latest check has missed, except those that await the operator
+	lost    int                   // files that the latest check has found lost, except those that await the operator
 	known   map[string]store.Kind // the lost files that have been logged, and whose repair has been started
 	retryAt time.Duration         // when the repair of the known files starts again
 
@@ -37,7 +44,37 @@ type fileChecker struct {
 type FileCheck struct {
 	Done chan struct{}
 	Err  error
+
+	askedAt, endedAt time.Duration
+	ended, slow      bool
 }
+
+// CheckFiles returns a check that has not started yet, or a slow one whose caller has given up. Concurrent callers
+// share it. A caller that gets the result must call Collected.
+func (m *Maintainer) CheckFiles(now Now) *FileCheck {
+	c := &m.files
+	earlier := c.awaited
+	if c.isOverdue() || (earlier != nil && earlier.slow && now.Mono < earlier.endedAt+slowResultFor) {
+		return earlier
+	}
+	askedAt := now.Mono
+	if earlier != nil && !earlier.ended { // its caller still waits
+		askedAt = earlier.askedAt
+	}
+	c.awaited = c.request()
+	c.awaited.askedAt = askedAt
+	return c.awaited
+}
+
+// Collected records that a caller has got the result of a check.
+func (m *Maintainer) Collected(check *FileCheck) {
+	if m.files.awaited == check {
+		m.files.awaited = nil
+	}
+}
+
+// isOverdue reports whether a slow check has not ended. Its caller must not take the replica for complete.
+func (c *fileChecker) isOverdue() bool { return c.awaited != nil && c.awaited.slow && !c.awaited.ended }
 
 // request returns a check that has not started yet. Concurrent callers share it.
 func (c *fileChecker) request() *FileCheck {
@@ -61,6 +98,9 @@ func (c *fileChecker) step(m *Maintainer, now Now) {
 	if c.next == 0 {
 		c.next = now.Mono + fileCheckPause
 	}
+	if a := c.awaited; a != nil && !a.ended && now.Mono-a.askedAt >= slowCheck {
+		a.slow = true
+	}
 	due := now.Mono >= c.next && m.mayRepairFiles()
 	if !c.running && (due || c.requested != nil) {
 		c.startCheck(m)
@@ -77,16 +117,23 @@ func (c *fileChecker) startCheck(m *Maintainer) {
 		Class: disk.Reader,
 		Work: func() (err error) {
 			lost, err = st.LostFiles()
+			// The caller may be about to stop this node, and the vote is in no other replica.
+			if slices.ContainsFunc(lost, func(d store.Damage) bool { return d.Kind == store.KindHardState }) {
+				err = errors.Join(err, st.Log().RenewHardState())
+			}
 			return err
 		},
 		Done: func(now Now, err error) {
 			c.running = false
 			c.next = now.Mono + fileCheckPause
-			if err == nil {
+			if err == nil || len(lost) > 0 {
 				c.record(m, now, lost)
-			} else {
-				m.Logger.Warn("could not check that this replica's files exist; retrying later", "error", err)
 			}
+			if err != nil {
+				m.Logger.Warn("could not check this replica's files; retrying later", "error", err)
+			}
+			check.ended = true
+			check.endedAt = now.Mono
 			check.Err = err
 			close(check.Done)
 		},
@@ -128,7 +175,9 @@ func (c *fileChecker) repair(m *Maintainer, d store.Damage, start bool) {
 	switch {
 	case d.Kind == store.KindArchive:
 		m.scrub.enqueue(d) // if the queue is full, a later check finds the file again
-	case !start:
+	case !start || d.Kind == store.KindHardState:
+	case d.Kind == store.KindSpare:
+		m.onDisk(m.Store.Log().RenewSpare, func(Now) {})
 	case d.Kind == store.KindLog:
 		c.segments = append(c.segments, d.Number)
 	case d.Kind == store.KindRefs:

@@ -134,9 +134,6 @@ func (m *Maintainer) Halt() bool {
 // RequestSnapshots makes sure that at least n more snapshots are taken.
 func (m *Maintainer) RequestSnapshots(n int) { m.snapshotter.request(n) }
 
-// CheckFiles returns a check of the files that has not started yet. Concurrent callers share it.
-func (m *Maintainer) CheckFiles() *FileCheck { return m.files.request() }
-
 // RecordApplied counts the bytes of an applied entry towards the next snapshot.
 func (m *Maintainer) RecordApplied(bytes int) { m.snapshotter.bytes += bytes }
 

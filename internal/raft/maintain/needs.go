@@ -20,8 +20,10 @@ type Needs struct {
 
 // Needs returns the present list. It does not access the disk.
 func (m *Maintainer) Needs() Needs {
+	messages := m.Completeness()
+	messages.Checking = messages.Checking || m.files.isOverdue()
 	return Needs{
-		Messages: m.Completeness(), Damage: m.damage, Erasure: m.eraser.overdue, Sort: m.sorter.stats,
+		Messages: messages, Damage: m.damage, Erasure: m.eraser.overdue, Sort: m.sorter.stats,
 		BackupHoldsSpace: m.Loop.State().Space != disk.SpaceOK && m.backupStopsCompaction(),
 	}
 }
@@ -32,14 +34,15 @@ type Completeness struct {
 	Checking bool
 	// Missing counts the messages that the replica lacks and another replica may have. There may be more.
 	Missing int
-	// LostFiles counts the files that are absent and not repaired yet. Invariant: if it is not 0, Checking is true.
+	// LostFiles counts the files that are absent, too short or outdated, and not repaired yet. Invariant: if it is not
+	// 0, Checking is true.
 	LostFiles int
 }
 
 // Complete reports whether the replica is known to have every message that any replica can supply.
 func (c Completeness) Complete() bool { return !c.Checking && c.Missing == 0 }
 
-// Completeness returns Needs.Messages. It combines the findings of the scrubber, the file checker and the completer.
+// Completeness combines the findings of the scrubber, the file checker and the completer.
 func (m *Maintainer) Completeness() Completeness {
 	c := m.scrub.completeness()
 	c.LostFiles = m.files.lost

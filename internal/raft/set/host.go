@@ -326,16 +326,19 @@ func (h *Host) publish(now Now, ticked bool) {
 	}
 }
 
-// CheckFiles checks that the replica's files exist. If it returns nil, Status includes the result.
+// CheckFiles checks the replica for lost files. If it returns nil, Status includes the result.
 func (h *Host) CheckFiles(ctx context.Context) error {
 	var check *maintain.FileCheck
-	if err := h.execAndWait(ctx, func(Now) { check = h.r.files.CheckFiles() }); err != nil {
+	if err := h.execAndWait(ctx, func(now Now) { check = h.r.files.CheckFiles(now) }); err != nil {
 		return err
 	}
 	if err := h.await(ctx, check.Done); err != nil {
 		return err
 	}
-	return errors.Join(check.Err, h.execAndWait(ctx, func(now Now) { h.publish(now, true) }))
+	return errors.Join(check.Err, h.execAndWait(ctx, func(now Now) {
+		h.r.files.Collected(check)
+		h.publish(now, true)
+	}))
 }
 
 func (h *Host) execAndWait(ctx context.Context, call func(Now)) error {

@@ -18,7 +18,7 @@ import (
 
 // checkFiles runs one check on the replica, and none of the jobs that follow from it.
 func (c *testSet) checkFiles(m *member) maintain.Completeness {
-	check := m.r.files.CheckFiles()
+	check := m.r.files.CheckFiles(c.clock())
 	for _, j := range m.r.Ready(c.clock()).Jobs {
 		j.Run()
 		m.r.Done(c.clock(), j)
@@ -75,7 +75,7 @@ func TestLogThatIsDeletedOnAllReplicasIsCopiedFromTheOpenFiles(t *testing.T) {
 		}
 		for id, m := range c.members {
 			c.removeFiles(id, ".seg")
-			m.r.files.CheckFiles()
+			m.r.files.CheckFiles(c.clock())
 		}
 		c.work()
 		c.fillUp(l, 10)
@@ -178,4 +178,23 @@ func TestSegmentsReportedDuringARepairAreRepairedToo(t *testing.T) {
 func hasSpare(m *member) bool {
 	first, last := m.st.Log().Numbers()
 	return len(filesEndingIn(m, ".seg")) > int(last-first+1)
+}
+
+func TestSlowCheckOfTheFilesAnswersTheNextCaller(t *testing.T) {
+	c, _ := withSettledArchive(t)
+	m := c.members[2]
+	complete := func() bool { return m.r.Status(c.clock()).Messages.Complete() }
+	c.hold[2] = true
+	check := m.r.files.CheckFiles(c.clock())
+	c.elapse(time.Second)
+	require.True(t, complete())
+	c.elapse(1500 * time.Millisecond)
+	require.False(t, complete(), "a caller that gives up must not count the replica")
+	require.Same(t, check, m.r.files.CheckFiles(c.clock()))
+	c.hold[2] = false
+	c.elapse(10 * time.Second)
+	require.True(t, complete())
+	require.Same(t, check, m.r.files.CheckFiles(c.clock()))
+	m.r.files.Collected(check)
+	require.NotSame(t, check, m.r.files.CheckFiles(c.clock()))
 }

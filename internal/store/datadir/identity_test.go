@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -128,4 +129,40 @@ func TestNewDirectorySurvivesAPowerFailure(t *testing.T) {
 	read, err := Read(disk.Mount(), "/var/cmq/data")
 	require.NoError(t, err)
 	require.Equal(t, id, read)
+}
+
+func TestIdentityIsWrittenAgainOnlyIntoTheClaimedDirectory(t *testing.T) {
+	const file = "data/" + IdentityName
+	for name, row := range map[string]struct {
+		change   func(*vfs.Disk) error
+		repaired bool
+	}{
+		"deleted":               {func(d *vfs.Disk) error { return d.RemoveExternally(file) }, true},
+		"emptied":               {func(d *vfs.Disk) error { return d.Shorten(file, 0) }, true},
+		"another node's file":   {func(d *vfs.Disk) error { return d.Exchange(file, "other/"+IdentityName) }, false},
+		"the directory is gone": {func(d *vfs.Disk) error { return d.RemoveExternally("data") }, false},
+		"the directory is emptied": {func(d *vfs.Disk) error {
+			return errors.Join(d.RemoveExternally(file), d.RemoveExternally("data/"+LockName))
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := vfs.NewDisk(nil)
+			fsys := disk.Mount()
+			_, err := Claim(fsys, "other", Identity{Cluster: "c", Node: 2})
+			require.NoError(t, err)
+			claimed, err := Claim(fsys, "data", Identity{Cluster: "c", Node: 1})
+			require.NoError(t, err)
+			s := NewIdentityStore(claimed)
+			rewritten, err := s.Repair()
+			require.NoError(t, err)
+			require.False(t, rewritten)
+
+			require.NoError(t, row.change(disk))
+			rewritten, err = s.Repair()
+			require.Equal(t, row.repaired, rewritten)
+			require.Equal(t, row.repaired, err == nil)
+			id, _ := Read(fsys, "data")
+			require.Equal(t, row.repaired, id.Node == 1)
+		})
+	}
 }

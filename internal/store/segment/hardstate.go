@@ -79,16 +79,21 @@ type slots struct {
 	id   identity
 	last slot
 	torn int      // the slot that was unreadable at Open, or -1
-	mark syncMark // only the appending goroutine uses it
+	mark syncMark // only the appending goroutine changes it, and holds mu then
 }
 
 func createSlots(fs vfs.FS, dir string, id identity, first slot) error {
+	return vfs.WriteFile(fs, filepath.Join(dir, slotsName), encodeSlots(id, &first))
+}
+
+// encodeSlots returns a new file that has s in both slots. It gives s the sequence number of the newer one.
+func encodeSlots(id identity, s *slot) []byte {
 	p := make([]byte, slotsSize)
-	first.sequence = 0
-	first.encode(p, id)
-	first.sequence = 1
-	first.encode(p[slotStride:], id)
-	return vfs.WriteFile(fs, filepath.Join(dir, slotsName), p)
+	s.sequence = 0
+	s.encode(p, id)
+	s.sequence = 1
+	s.encode(p[slotStride:], id)
+	return p
 }
 
 // openSlots reads the hard state file without changing it.

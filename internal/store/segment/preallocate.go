@@ -143,8 +143,8 @@ func (l *Log) checkSpare() error {
 	return s.file.Close()
 }
 
-// VerifySpare checks the header of the spare, if there is one. A returned hole has no entries, and RenewSpare repairs it. Any
-// goroutine may call VerifySpare.
+// VerifySpare checks the header and size of the spare, if there is one. A returned hole has no entries, and RenewSpare
+// repairs it. Any goroutine may call VerifySpare.
 func (l *Log) VerifySpare() ([]Hole, error) {
 	_, last := l.Numbers()
 	path := filepath.Join(l.dir, fileName(last+1))
@@ -158,7 +158,11 @@ func (l *Log) VerifySpare() ([]Hole, error) {
 	defer f.Close()
 	probe := &segment{path: path, file: f}
 	var damage *DamageError
-	if err = probe.readHead(last+1, l.opt.identity()); !errors.As(err, &damage) {
+	err = probe.readHead(last+1, l.opt.identity())
+	if err == nil && probe.size < probe.head.size && !probe.begun {
+		err = &DamageError{File: path, Offset: probe.size, Why: "the file is too short"}
+	}
+	if !errors.As(err, &damage) {
 		return nil, err
 	}
 	if _, now := l.Numbers(); now != last { // the file has become active, or the log was replaced
@@ -173,8 +177,7 @@ func (l *Log) RenewSpare() error {
 	if l.err != nil {
 		return l.err
 	}
-	l.collect(true)
-	if err := l.checkSpare(); err != nil || l.spare != nil {
+	if err := l.closeSpare(); err != nil {
 		return err
 	}
 	err := l.fs.Remove(filepath.Join(l.dir, fileName(l.active().head.number+1)))

@@ -31,6 +31,13 @@ const (
 
 func (m syncMark) isFor(s *segment) bool { return m.number == s.head.number && m.salt == s.head.salt }
 
+func (m syncMark) encode(p []byte) {
+	le.PutUint64(p, m.number)
+	le.PutUint64(p[8:], uint64(m.end))
+	le.PutUint32(p[16:], m.salt)
+	codec.PutChecksum(p[:markSize])
+}
+
 // readMark sets s.mark if the file has a valid mark.
 func (s *slots) readMark(name string) error {
 	p := make([]byte, markSize)
@@ -53,10 +60,7 @@ func (s *slots) writeMark(m syncMark) error {
 		}
 	}
 	p := make([]byte, markSize)
-	le.PutUint64(p, m.number)
-	le.PutUint64(p[8:], uint64(m.end))
-	le.PutUint32(p[16:], m.salt)
-	codec.PutChecksum(p)
+	m.encode(p)
 	if err := s.writeSynced(p, markAt); err != nil {
 		return err
 	}

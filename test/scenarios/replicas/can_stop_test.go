@@ -141,26 +141,26 @@ func TestCanStopChecksTheFilesOfTheOtherNodes(t *testing.T) {
 			require.Equal(t, "node 2 can stop\n", ask("2"))
 		}
 
-		var unlistable atomic.Bool
+		var unreadable atomic.Bool
 		m.Stop(3)
-		m.StartNode(3, three, func(o *node.Options) { o.FS = unlistableDirs{o.FS, &unlistable} })
+		m.StartNode(3, three, func(o *node.Options) { o.FS = unreadableDirs{o.FS, &unreadable} })
 		awaitCanStop(m, 2, http.StatusOK, "node 2 can stop")
-		unlistable.Store(true)
+		unreadable.Store(true)
 		require.Contains(t, ask("2"), "node 2 can stop\nnot checked: whether the data files of node 3 exist")
 	})
 }
 
-// unlistableDirs is a disk whose directories cannot be listed while failing is set.
-type unlistableDirs struct {
+// unreadableDirs is a disk whose files cannot be examined while failing is set.
+type unreadableDirs struct {
 	vfs.FS
 	failing *atomic.Bool
 }
 
-func (d unlistableDirs) ReadDir(dir string) ([]string, error) {
+func (d unreadableDirs) Stat(name string) (vfs.Info, error) {
 	if d.failing.Load() {
-		return nil, syscall.EMFILE
+		return vfs.Info{}, syscall.ENOMEM
 	}
-	return d.FS.ReadDir(dir)
+	return d.FS.Stat(name)
 }
 
 func TestDrainRefusesATargetPartitionedFromAnotherReplica(t *testing.T) {
