@@ -47,8 +47,9 @@ type archivedFile struct {
 	used      atomic.Int64 // value of archiveFiles.clock at the last use; 0: not open
 	liveCount *liveCount   // nil: not counted yet
 
-	lost atomic.Bool              // the file under its name is not this file; see Store.examine
-	seen atomic.Pointer[vfs.Info] // at the latest look that found the file whole; nil if there was none
+	lost        atomic.Bool              // the file under its name is not this file; see Store.examine
+	deletedOpen atomic.Bool              // it is deleted, but still open, so it is readable and keeps its space
+	seen        atomic.Pointer[vfs.Info] // at the latest look that found the file whole; nil if there was none
 
 	// sortFrom is the result of mixture.sortFrom for a segment, or never if sorting it has failed. It is nil for other
 	// files, and until the segment is counted.

@@ -62,8 +62,9 @@ func (s *Store) noteDamage(d Damage) {
 	}
 }
 
-// Rewrite replaces the archived file that d names with a file of its live messages. It gets the messages that it cannot read locally
-// from fetch. Messages that fetch cannot supply either are left out and returned. live must be the live set at the newest snapshot.
+// Rewrite replaces the archived file that d names with a file of those of its live messages that no other file has. It
+// gets the messages that it cannot read locally from fetch. Messages that fetch cannot supply either are left out and
+// returned. live must be the live set at the newest snapshot.
 func (s *Store) Rewrite(d Damage, live Live, fetch func([]Ref) ([]Message, error), throttle func(int) error) (lost []Ref, err error) {
 	var p *archivedFile
 	for _, q := range s.archiveFiles.all() {

@@ -140,11 +140,22 @@ func (s *Store) examine(p *archivedFile) (why string, err error) {
 	if why == "" && err != nil {
 		return "", err // the error says nothing about the file
 	}
+	p.deletedOpen.Store(why == whyAbsent && p.check() == nil)
 	lost := why != ""
 	if p.lost.Swap(lost) != lost {
 		s.changed.add(p.entries())
 	}
 	return why, nil
+}
+
+// InDeletedOpenFile reports whether a message is in the range of an archived file that was deleted, but is still open.
+// Such a file keeps its space until Rewrite has copied it. InDeletedOpenFile does not access the disk.
+func (s *Store) InDeletedOpenFile(ref Ref) (found bool) {
+	s.archiveFiles.covering(ref.Index, func(p *archivedFile) bool {
+		found = p.deletedOpen.Load()
+		return !found
+	})
+	return found
 }
 
 // isAbsent reports whether a file of the store is known not to exist.

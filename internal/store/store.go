@@ -319,10 +319,13 @@ func (s *Store) HoldsMessages() bool { return s.opt.Message != nil }
 // NewestIndex returns the index of the newest snapshot.
 func (s *Store) NewestIndex() uint64 { return s.newestIndex.Load() }
 
-// Size returns the total size in bytes of the log's files and of the archive's files.
+// Size returns the total size in bytes of the log's files and of the archive's files. A lost file counts only
+// while it is open, and so keeps its space.
 func (s *Store) Size() (log, archive int64) {
 	for _, p := range s.archiveFiles.all() {
-		archive += p.size
+		if !p.lost.Load() || p.deletedOpen.Load() {
+			archive += p.size
+		}
 	}
 	return s.log.Size(), archive
 }

@@ -72,7 +72,7 @@ func (c *completer) scanDue(m *Maintainer, now Now) bool {
 
 // step starts the fetch that is due. A fetch only adds files, so it needs no turn.
 func (c *completer) step(m *Maintainer, now Now) {
-	if len(c.missing)+len(c.recheck) > 0 && !c.needsScan() && c.mayContinue(m, now) {
+	if len(c.missing)+len(c.recheck) > 0 && !c.needsScan() && c.mayContinue(m, now) && !m.scrub.rewriteDue(m) {
 		c.startFetch(m, now)
 	}
 }
@@ -141,6 +141,16 @@ func (c *completer) startFetch(m *Maintainer, now Now) {
 	knowsPeers := m.Loop.State().CaughtUp // a lagging replica may not know of a new member that has the messages
 	refs := slices.Concat(c.missing, c.recheck)
 	c.recheck = nil
+	// The repair of a deleted file that is still open copies one file at a time. A fetch would store them all again
+	// before their space is free. It is needed only while a backup or damaged references prevent that repair.
+	if !m.backupStopsCompaction() && !c.partial && slices.ContainsFunc(refs, m.Store.InDeletedOpenFile) {
+		refs = slices.DeleteFunc(refs, m.Store.InDeletedOpenFile)
+		m.files.checkSoon()
+	}
+	if len(refs) == 0 {
+		c.retryAt = now.Mono + lostFilePause
+		return
+	}
 	resume := uint64(0)
 	if len(c.missing) == m.MaxMissing {
 		resume = c.missing[len(c.missing)-1].Index

@@ -245,6 +245,22 @@ func (s *scrubber) first() *damagedFile {
 	return s.damaged[0]
 }
 
+// rewriteDue reports whether the next snapshot's job rewrites a damaged file. That and the completer's fetch exclude
+// each other, or both could store the same messages.
+func (s *scrubber) rewriteDue(m *Maintainer) bool {
+	f := s.first()
+	return f != nil && f.ready && !m.backupStopsCompaction()
+}
+
+// repairable returns the file on whose repair the job of a new snapshot can work, or nil.
+func (s *scrubber) repairable(m *Maintainer) *damagedFile {
+	f := s.first()
+	if f == nil || f.fetching || (f.ready && m.completer.fetch != nil) {
+		return nil
+	}
+	return f
+}
+
 // repairArchive advances the repair of the first damaged file. One snapshot job finds the missing messages, the
 // scrubber fetches them, and another snapshot job rewrites the file.
 func (s *scrubber) repairArchive(m *Maintainer, now Now) {
@@ -257,7 +273,7 @@ func (s *scrubber) repairArchive(m *Maintainer, now Now) {
 	switch {
 	case f == nil || now.Mono < f.retryAt:
 	case !f.scanned || f.ready:
-		if !m.backupStopsCompaction() { // during a backup, the snapshot's job leaves the file alone
+		if s.repairable(m) != nil && !m.backupStopsCompaction() { // during a backup, the job leaves the file alone
 			m.snapshotter.request(1)
 		}
 	case !f.fetching:

@@ -194,8 +194,8 @@ func (c *snapshotter) start(m *Maintainer, now Now, job SnapshotJob) {
 	work := &maintenance{keepDeleted: m.Pins.HasBackup(), keepFrom: m.Loop.KeepFrom()}
 	work.hasSpace = m.Loop.State().Space == disk.SpaceOK
 	work.scan = m.completer.newScan(m)
-	if f := m.scrub.first(); f != nil && !f.fetching && !work.keepDeleted {
-		work.damaged = f
+	if !work.keepDeleted {
+		work.damaged = m.scrub.repairable(m)
 	}
 	if work.damaged == nil && !m.completer.needsFullScan(m, c.flushing) {
 		work.changes = m.completer.newRangeScan()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/repair"
 	"github.com/opencmq/cmq/internal/store"
@@ -197,4 +198,33 @@ func TestSlowCheckOfTheFilesAnswersTheNextCaller(t *testing.T) {
 	require.Same(t, check, m.r.files.CheckFiles(c.clock()))
 	m.r.files.Collected(check)
 	require.NotSame(t, check, m.r.files.CheckFiles(c.clock()))
+}
+
+func TestRepairTakesNoMoreSpaceThanTheLostFiles(t *testing.T) {
+	for _, open := range []bool{true, false} {
+		c, _ := withManyFiles(t)
+		c.restart(2) // closes the files
+		c.settle()
+		m := c.members[2]
+		if open {
+			c.has(m)
+		}
+		_, before := m.st.Size()
+		lost := filesEndingIn(m, ".seg")
+		for _, name := range lost[:len(lost)-3] {
+			require.NoError(t, m.disk.RemoveExternally(name))
+		}
+		require.False(t, c.checkFiles(m).Complete())
+		peak := before
+		c.lose = func(api.NodeID, Envelope) bool {
+			_, size := m.st.Size()
+			peak = max(peak, size)
+			return false
+		}
+		c.elapse(time.Minute)
+		_, after := m.st.Size()
+		require.LessOrEqual(t, after, before)
+		require.LessOrEqual(t, peak, before+16<<10)
+		c.requireRepaired(m)
+	}
 }
