@@ -45,14 +45,15 @@ type archivedFile struct {
 	file      *archive.File
 	message   messageReader
 	used      atomic.Int64 // value of archiveFiles.clock at the last use; 0: not open
+	sorted    bool         // its messages are known not to be in the order of the log; only maintenance uses it
 	liveCount *liveCount   // nil: not counted yet
 
 	lost        atomic.Bool              // the file under its name is not this file; see Store.examine
 	deletedOpen atomic.Bool              // it is deleted, but still open, so it is readable and keeps its space
 	seen        atomic.Pointer[vfs.Info] // at the latest look that found the file whole; nil if there was none
 
-	// sortFrom is the result of mixture.sortFrom for a segment, or never if sorting it has failed. It is nil for other
-	// files, and until the segment is counted.
+	// sortFrom is the result of mixture.sortFrom, or never if the file is sorted or sorting it has failed. It is nil
+	// until the file is counted.
 	sortFrom atomic.Pointer[int64]
 }
 

@@ -51,14 +51,14 @@ func (s *Store) countLiveBytes(w *liveEstimate, live Live) error {
 		}
 	}
 	for batch := range slices.Chunk(unsure, countBatch) {
-		if err := countBatched(batch, w, live); err != nil {
+		if err := s.countBatched(batch, w, live); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func countBatched(files []*archivedFile, w *liveEstimate, live Live) error {
+func (s *Store) countBatched(files []*archivedFile, w *liveEstimate, live Live) error {
 	found, seen := make([]mixture, len(files)), RefSet{}
 	lo, hi := bounds(files)
 	err := live.Each(lo, hi, func(run Run) error {
@@ -82,10 +82,7 @@ func countBatched(files []*archivedFile, w *liveEstimate, live Live) error {
 			continue // the count may be too low; count again later, when the references may be repaired
 		}
 		p.liveCount = &liveCount{live: found[i].live, weight: int64(w.weightOf(p)), upto: w.upto}
-		if p.segment != nil {
-			from := found[i].sortFrom(p.hi - p.lo)
-			p.sortFrom.Store(&from)
-		}
+		p.sortFrom.Store(new(s.sortFrom(p, &found[i])))
 	}
 	return nil
 }

@@ -106,7 +106,7 @@ func (s *Store) shrinkEmptiestFirst(w *liveEstimate, live Live, throttle func(in
 		}
 	}
 	for batch := range slices.Chunk(sparse, countBatch) {
-		if err := countBatched(batch, w, live); err != nil {
+		if err := s.countBatched(batch, w, live); err != nil {
 			return err
 		}
 	}

@@ -164,7 +164,12 @@ func (s *Store) replaceArchived(out []*archivedFile, in []archive.Info) error {
 	}
 	var add []*archivedFile
 	for _, info := range in {
-		add = append(add, newArchivedFile(archive.Open(s.fs, s.dir, s.archiveID(), info)))
+		p := newArchivedFile(archive.Open(s.fs, s.dir, s.archiveID(), info))
+		if len(out) > 0 { // a rewrite or a sort has written it queue by queue
+			p.sorted = true
+			p.sortFrom.Store(new(int64(never)))
+		}
+		add = append(add, p)
 	}
 	s.archiveFiles.replace(add, out)
 	return s.discard(out)

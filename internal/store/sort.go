@@ -15,8 +15,9 @@ import (
 
 // A segment has the messages of all queues in the order of their arrival, so a consumer of one backlog among twenty
 // reads all twenty. Sorting replaces such an archived segment with a file that has each queue's messages together.
-// Maintain finds these segments when it counts their live bytes (mixture.go). Only segments are sorted, so nothing is
-// sorted twice.
+// Maintain finds these segments when it counts their live bytes (mixture.go). Messages that were fetched from a peer
+// are in the order of the log too, so their files count as segments here. A sorted file is not in that order, so
+// nothing is sorted twice.
 //
 // The parameter now is a cluster time. Delayed messages count as a backlog only if they are due by then.
 
@@ -50,7 +51,7 @@ type SortReport struct {
 func (s *Store) Unsorted(now int64) (bytes int64, counted bool) {
 	counted = true
 	for _, p := range s.archiveFiles.all() {
-		if p.segment != nil && p.sortFrom.Load() == nil {
+		if p.sortFrom.Load() == nil {
 			counted = false
 		}
 		if p.isMixed(now) {
@@ -58,6 +59,24 @@ func (s *Store) Unsorted(now int64) (bytes int64, counted bool) {
 		}
 	}
 	return bytes, counted
+}
+
+// sortFrom returns the value of p.sortFrom, given the live messages in the file's range.
+func (s *Store) sortFrom(p *archivedFile, mix *mixture) int64 {
+	from := mix.sortFrom(p.hi - p.lo)
+	if p.file == nil || from == never {
+		return from
+	}
+	if p.sorted || 2*p.payload() < mix.live { // in the second case, most of those messages are in other files
+		return never
+	}
+	s.archiveFiles.touch(p)
+	ordered, err := p.file.InLogOrder()
+	p.sorted = err == nil && !ordered
+	if !ordered {
+		return never
+	}
+	return from
 }
 
 func (p *archivedFile) isMixed(now int64) bool {
@@ -84,16 +103,31 @@ func (s *Store) NextUnsorted(now int64) int64 {
 // fit into sortMemory form a group, which becomes one file. A queue's part of one small segment would be less than the
 // kernel reads ahead.
 func (s *Store) mixedGroups(now int64) (groups [][]*archivedFile) {
-	mixed := without(s.archiveFiles.all(), func(p *archivedFile) bool { return !p.isMixed(now) })
-	for i, p := range mixed[:min(len(mixed), countBatch)] {
+	files := s.archiveFiles.all()
+	count := 0
+	for i, p := range files {
+		if !p.isMixed(now) || count == countBatch {
+			continue
+		}
+		count++
 		last := len(groups) - 1
-		if i > 0 && mixed[i-1].hi == p.lo && totalSize(groups[last])+p.size <= sortMemory {
+		joins := last >= 0 && slices.Contains(groups[last], files[i-1]) && files[i-1].precedes(p)
+		if joins && totalSize(groups[last])+p.size <= sortMemory {
 			groups[last] = append(groups[last], p)
 			continue
 		}
 		groups = append(groups, []*archivedFile{p})
 	}
 	return groups
+}
+
+// precedes reports whether two neighbours can be sorted together. The range of a fetched file ends with its last
+// message.
+func (p *archivedFile) precedes(next *archivedFile) bool {
+	if p.file != nil {
+		return next.file != nil
+	}
+	return next.segment != nil && p.hi == next.lo
 }
 
 func totalSize(files []*archivedFile) (bytes int64) {
@@ -173,7 +207,11 @@ func (c *segmentSorter) maybeSort(group []*archivedFile, live Live, now int64) (
 	})
 	out := &rewriter{s: c.s, minLimit: sortMemory}
 	defer out.abort()
-	if err := c.copy(group, runs, out); err != nil {
+	copyRuns := c.copy
+	if group[0].file != nil {
+		copyRuns = c.copyFetched
+	}
+	if err := copyRuns(group, runs, out); err != nil {
 		return false, err
 	}
 	files, err := out.finish()
@@ -210,6 +248,63 @@ func (c *segmentSorter) copy(group []*archivedFile, runs []Run, out *rewriter) e
 		runs = runs[n:]
 	}
 	return c.writePart(out)
+}
+
+// copyFetched is copy for files of package archive. Their ranges may overlap, and include messages of other files.
+func (c *segmentSorter) copyFetched(group []*archivedFile, runs []Run, out *rewriter) error {
+	copied := RefSet{}
+	var cursor archive.Cursor
+	bytes := 0
+	for _, run := range runs {
+		for i := range run.N {
+			ref := Ref{Index: run.Index, Slot: run.Slot + i}
+			if !copied.Add(ref) {
+				continue
+			}
+			m, err := c.readFetched(group, ref, &cursor)
+			if errors.Is(err, archive.ErrNotFound) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			if bytes+len(m.Body) > sortMemory || len(c.messages) == archive.MaxMessages {
+				bytes = 0
+				if err := c.writePart(out); err != nil {
+					return err
+				}
+			}
+			c.messages = append(c.messages, queuedMessage{m, c.mix.ownerOf(ref, run.Queue)})
+			bytes += len(m.Body)
+			c.unpaced += len(m.Body)
+			if err := c.maybeStep(); err != nil {
+				return err
+			}
+		}
+	}
+	return c.writePart(out)
+}
+
+// readFetched reads a message from a file of the group. The error is archive.ErrNotFound if none lists it.
+func (c *segmentSorter) readFetched(group []*archivedFile, ref Ref, cursor *archive.Cursor) (m Message, err error) {
+	for _, p := range group {
+		if ref.Index < p.lo || ref.Index >= p.hi {
+			continue
+		}
+		for range maxReadAttempts {
+			if p.used.Load() == 0 { // each touch counts as a read for ArchiveReads
+				c.s.archiveFiles.touch(p)
+			}
+			m, err = p.file.Get(ref, cursor)
+			if !closedConcurrently(err) {
+				break
+			}
+		}
+		if !errors.Is(err, archive.ErrNotFound) {
+			return m, err
+		}
+	}
+	return m, archive.ErrNotFound
 }
 
 // readEntry reads the data of an entry with this many live messages. It first writes the part if that is full.

@@ -218,3 +218,23 @@ func TestSortWithoutSpaceIsOnlyPostponed(t *testing.T) {
 	s.elapse(failedSortRetry)
 	require.Zero(t, s.stats(s.l).Unsorted)
 }
+
+func TestRefilledReplicaSortsItsBacklogOnce(t *testing.T) {
+	s := newSortScene(t, newThreeNodeSet(t))
+	s.freeDisks()
+	s.elapse(calmFor + 2*time.Second)
+	id := s.l.id%3 + 1
+	s.empty(id)
+	s.boot(id)
+	m := s.members[id]
+	m.m.mixed = true
+	s.elapse(time.Minute)
+	require.Zero(t, s.stats(m).Unsorted)
+	require.GreaterOrEqual(t, s.stats(m).Sorted, int64(200*1000))
+	s.has(m)
+
+	s.restart(id)
+	m.m.mixed = true
+	s.elapse(time.Minute)
+	require.Equal(t, maintain.SortStats{Counted: true}, s.stats(m))
+}

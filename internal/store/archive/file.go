@@ -381,6 +381,30 @@ func (f *File) Each(visit func(Ref) error) error {
 	})
 }
 
+// InLogOrder reports whether the bodies are in the order of (index, slot). It reads the index up to the first that is
+// not.
+func (f *File) InLogOrder() (ordered bool, err error) {
+	err = f.whileOpen(func(open *openFile) error {
+		ordered = false
+		off := int64(0)
+		for i := range open.blocks {
+			loaded, err := open.load(i)
+			if err != nil {
+				return err
+			}
+			for _, it := range loaded.items {
+				if it.off < off {
+					return nil
+				}
+				off = it.off
+			}
+		}
+		ordered = true
+		return nil
+	})
+	return ordered, err
+}
+
 // Release closes the file until it is needed again.
 func (f *File) Release() error {
 	f.mu.Lock()
