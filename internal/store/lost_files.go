@@ -144,6 +144,9 @@ func (s *Store) examine(p *archivedFile) (why string, err error) {
 	lost := why != ""
 	if p.lost.Swap(lost) != lost {
 		s.changed.add(p.entries())
+		if !lost { // the operator has put it back, and the reader may have the table of a partial copy
+			_ = p.release()
+		}
 	}
 	return why, nil
 }
