@@ -238,7 +238,7 @@ func TestRowOfAJobHasItsTotalStartAndFilter(t *testing.T) {
 	t.Parallel()
 	s := openFurnished(t)
 	page := s.page("jobs")
-	require.Contains(t, page, "Ready in the queue at the start: 500.")
+	require.Contains(t, page, "Ready messages when the job started: 500.")
 	require.Contains(t, page, "started <time")
 	require.Contains(t, page, "<code>slow</code>")
 	require.NotContains(t, s.userWith(`"policy":"viewer"`).page("jobs"), "slow", "the filter may quote a message")
