@@ -52,8 +52,10 @@ func TestOperatorSeesWhichNodesAreDownWithoutAMajority(t *testing.T) {
 		require.Contains(t, page, `href="`+runbook.Base+`majority-lost.md"`, path)
 		_, content, _ := strings.Cut(page, "<main")
 		require.NotContains(t, content, "<form", path)
+		require.Contains(t, content, "<td>at least ", path)
 	}
-	status, _ := s.post("cluster/node/2", "do", "keep")
+	status, page := s.post("cluster/node/2", "do", "keep")
+	require.Contains(t, page, "Nothing was sent or changed.")
 	require.Equal(t, http.StatusServiceUnavailable, status)
 	for name, other := range map[string]*testConsole{"revoked": revoked, "user": user, "stranger": &stranger} {
 		page := other.pageWithStatus(http.StatusServiceUnavailable, "cluster")

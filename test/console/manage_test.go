@@ -188,7 +188,7 @@ func TestMissingPermission(t *testing.T) {
 	require.NotContains(t, s.page("queues"), "secret")
 	for path, action := range map[string]string{"send": "SendMessage", "settings": "SetQueueAttributes", "jobs": "StartJob", "delete": "DeleteQueue"} {
 		page := s.page("queue/orders/" + path)
-		require.Regexp(t, `<button[^>]* disabled title="user [^"]*lacks the permission [^"]*`+action, page, path)
+		require.Regexp(t, `<button[^>]* disabled title="Your user ann lacks the permission [^"]*`+action, page, path)
 		require.Contains(t, page, "Not available:", path)
 	}
 	for path, fields := range map[string][]string{

@@ -67,6 +67,13 @@ func TestFormActsOnceBehindALoadBalancer(t *testing.T) {
 	status, page := s.signedInAs(s.newKey(`,"operator":true`)).press(f)
 	require.Equal(t, http.StatusConflict, status)
 	require.NotContains(t, page, first, "only the same keys see the secret")
+
+	require.Contains(t, s.pressAccepted(s.formWith("I have copied it", "access", s.pressAccepted(f))), `id="keys"`)
+	for _, node := range []*testConsole{s, second, third} {
+		status, page = node.press(f)
+		require.Equal(t, http.StatusConflict, status)
+		require.Contains(t, page, "a secret that it created is no longer shown")
+	}
 }
 
 func TestAbandonedRequestIsCompletedForItsRepetition(t *testing.T) {
@@ -163,7 +170,9 @@ func TestSecretIsKeptReplacedAndRemovedWithoutAppearing(t *testing.T) {
 	f := s.formWith(button, at, page).fill("rateLimit", "6")
 	page = s.cancel(f, s.pressAccepted(f))
 	require.NotContains(t, page, secret)
-	require.Contains(t, save(s.formWith(button, at, page)), "<td>Signing secret</td>")
+	require.Contains(t, page, `href="./../../../`+at+`">Discard all input`)
+	require.Regexp(t, `(?s)<td>Signing secret</td>.*<ins>a new secret</ins>.*SECRET stands for`,
+		save(s.formWith(button, at, page)))
 	require.NotEmpty(t, delivered().Get("X-Cmq-Push-Signature"))
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -171,10 +172,60 @@ func (v *pageRequest) changeChannel() error {
 			return nil
 		}
 	default:
-		change.Do, change.Channel = adminapi.PutChannel, adminapi.NewChannel{
-			Name: v.formValue("name"), Kind: api.ChannelKind(v.formValue("kind")), Address: v.formValue("address"), Secret: v.formValue("secret"), CriticalOnly: v.formValue("critical") != "",
-			KeepSecret: v.formValue("secret") == "",
-		}
+		return v.putChannel()
 	}
 	return v.changeAlarms(change, done, "alarms/channels")
+}
+
+// putChannel adds a channel, or replaces one after a review. A replacement keeps nothing, so that a secret never
+// reaches an address for which it was not entered.
+func (v *pageRequest) putChannel() error {
+	channel := adminapi.NewChannel{
+		Name: v.formValue("name"), Kind: api.ChannelKind(v.formValue("kind")),
+		CriticalOnly: v.formValue("critical") != "",
+		// A confirmation carries these only sealed.
+		Address: normalizeText(v.typed.Get("address")), Secret: normalizeText(v.typed.Get("secret")),
+	}
+	all, err := v.activeAlarms(0, 1)
+	if err != nil {
+		return err
+	}
+	for _, old := range all.Channels {
+		if old.Name != channel.Name {
+			continue
+		}
+		v.r.PostForm.Del("address")
+		v.r.PostForm.Del("secret")
+		if !v.confirmed(v.channelReplacement(&channel, old.Target, all.Rules)) {
+			return nil
+		}
+	}
+	return v.changeAlarms(&adminapi.AlarmChange{Do: adminapi.PutChannel, Channel: channel}, "access", "alarms/channels")
+}
+
+func (v *pageRequest) channelReplacement(
+	channel *adminapi.NewChannel, oldTarget string, rules []adminapi.AlarmRule,
+) *confirmation {
+	c := &confirmation{
+		Title: v.t("title.replaceChannel", channel.Name), Button: v.t("channel.replace"),
+		Says: []string{v.t("channel.replaceAbout", oldTarget)},
+		Command: "cmq alarm channel set " + shellQuote(channel.Name) + " " + shellQuote(string(channel.Kind)) +
+			" ADDRESS --critical-only=" + strconv.FormatBool(channel.CriticalOnly),
+	}
+	if channel.Secret == "" {
+		c.Says = append(c.Says, v.t("channel.unsigned"))
+		c.Command += " --signing-secret=''"
+	} else {
+		c.Command += " --signing-secret=SECRET"
+	}
+	var users []string
+	for _, rule := range rules {
+		if slices.Contains(rule.Channels, channel.Name) {
+			users = append(users, rule.Name)
+		}
+	}
+	if len(users) > 0 {
+		c.Says = append(c.Says, v.t("channel.rules", strings.Join(users, ", ")))
+	}
+	return c
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"net/url"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -35,6 +36,9 @@ type confirmation struct {
 
 	Fields url.Values // the fields of the original form, which the confirmation submits again
 }
+
+// HidesSecret reports whether the command has a placeholder for a secret.
+func (c *confirmation) HidesSecret() bool { return strings.Contains(c.Command, "=SECRET") }
 
 // confirming reports whether the request comes from the button of a confirmation page and has not been rejected.
 func (v *pageRequest) confirming() bool { return v.r.PostForm.Has("confirm") && v.Bad == "" }

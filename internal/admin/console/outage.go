@@ -2,7 +2,6 @@ package console
 
 import (
 	"net/http"
-	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -22,8 +21,8 @@ type outagePage struct {
 
 type outageRow struct {
 	adminapi.Node
-	Silent bool
-	Heard  time.Time // of its last response; zero if that is unknown
+	Silent   bool
+	QuietFor int64 // milliseconds without a response, counted at most from this node's start
 }
 
 // showNotReady responds in place of every page while the node lacks current keys. The status is always 503, so that a
@@ -33,6 +32,9 @@ func (v *pageRequest) showNotReady() {
 		v.Commands = []string{"cmq cluster status"}
 		v.render(http.StatusServiceUnavailable, "outage", v.t("outage.title", data.Self), data)
 		return
+	}
+	if !v.Live && !v.isRepetition() {
+		v.Bad = v.t("form.noEffect")
 	}
 	v.showFailure(http.StatusServiceUnavailable, "error.starting", nil)
 }
@@ -54,7 +56,7 @@ func (v *pageRequest) outage() *outagePage {
 	for _, n := range state.Nodes {
 		row := outageRow{Node: n, Silent: n.ID != state.Node && doctor.IsSilent(&state, n.ID)}
 		if n.Quiet != nil {
-			row.Heard = v.config.Clock.Now().Add(-time.Duration(*n.Quiet) * time.Millisecond)
+			row.QuietFor = *n.Quiet
 		}
 		if row.Silent {
 			data.Silent = append(data.Silent, n.ID)

@@ -39,6 +39,10 @@ func (w *catalog) adaptServerTexts() {
 
 // withoutFlags words the server's advice for the controls of a page.
 var withoutFlags = strings.NewReplacer(
+	api.ErrLastKey.Text, "an account's root user must keep one enabled key; create another key first",
+	"a push header", "an HTTP header",
+	"push header", "HTTP header",
+	"the subscription's endpoint is not valid", "the URL, queue name or address is not valid",
 	" with --as", "",
 	"; leave out --as", "; leave the name empty",
 	", with --with ACCOUNT", "",

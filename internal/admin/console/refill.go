@@ -160,6 +160,7 @@ func (v *pageRequest) keptSecret(name, secret string) element {
 		return ""
 	}
 	field := secretPrefix + name
-	note := "<small><b>" + html.EscapeString(v.t("form.secretKept")) + "</b></small>"
+	discard := `<a href="` + html.EscapeString(string(v.With())) + `">` + v.t("form.discardInput") + "</a>"
+	note := "<small><b>" + html.EscapeString(v.t("form.secretKept")) + "</b> " + discard + "</small>"
 	return element(hiddenField(field, v.sealer(field).sealText(secret)) + note)
 }

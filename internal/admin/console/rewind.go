@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -66,36 +67,59 @@ func (v *pageRequest) rewindToMessage(q *queueHead, text string) error {
 		call = &api.Rewind{ID: id, Copies: api.CopyUUIDs(text)}
 		flag = "--id "
 	}
-	c := v.rewindConfirmation(q, flag+text, v.t("jobs.rewindSaysMessage", text, formatNumber(q.Status.Rewindable)))
-	c.Why = v.Denied("RewindQueue", q.Name)
-	c.Check = func() string { return v.refusalText(v.checkRewindMessage(q, call)) }
+	c := v.rewindConfirmation(q, flag+text)
+	c.Check = func() string {
+		first, err := v.findRewindMessage(q, call)
+		name := text
+		if first != nil {
+			name = first.OwnID()
+		}
+		c.Says = append([]string{v.t("jobs.rewindSaysMessage", name, v.restorableFrom(q, first))}, c.Says...)
+		return cmp.Or(v.Denied("RewindQueue", q.Name), v.refusalText(err))
+	}
 	if !v.confirmed(c) {
 		return nil
 	}
 	return v.callRewind(q, call)
 }
 
-// checkRewindMessage fails if the queue is known to lack the message at which a rewind begins.
-func (v *pageRequest) checkRewindMessage(q *queueHead, call *api.Rewind) error {
+// findRewindMessage returns the message at which a rewind begins, or nil if the user cannot see it. It fails if the
+// queue is known to lack the message.
+func (v *pageRequest) findRewindMessage(q *queueHead, call *api.Rewind) (*peekedMessage, error) {
 	if v.Denied("PeekMessage", q.Name) != "" {
-		return nil
+		return nil, nil
 	}
 	f, err := v.scan(q.Name, api.Peek{State: api.StateAll, ID: call.ID, Copies: call.Copies, From: call.At}, 1, nil)
 	switch {
 	case err != nil || (f.Count == 0 && f.Next != ""):
-		return err
+		return nil, err
 	case f.Count > 0 && (call.At == nil || f.Messages[0].At == *call.At):
-		return nil
+		return &f.Messages[0], nil
 	case !q.Hidden && q.Attributes.Rewind == 0:
-		return api.ErrNotRewindable
+		return nil, api.ErrNotRewindable
 	}
-	return api.ErrRewindMessage
+	return nil, api.ErrRewindMessage
 }
 
-func (v *pageRequest) rewindConfirmation(q *queueHead, flag string, says ...string) *confirmation {
+// restorableFrom is restorableSince for a rewind to the message first, which may be nil. It subtracts the messages
+// before first in its lane.
+func (v *pageRequest) restorableFrom(q *queueHead, first *peekedMessage) string {
+	if q.Hidden {
+		return "?"
+	}
+	var earlier scanResult
+	if first != nil {
+		earlier, _ = v.scan(q.Name, api.Peek{State: api.StateDeleted}, math.MaxInt, func(m *peekedMessage) bool {
+			return m.At.Ordinal == first.At.Ordinal && m.At.Lane == first.At.Lane && m.At.Seq < first.At.Seq
+		})
+	}
+	return formatNumber(max(0, q.Status.Rewindable-int64(earlier.Count)))
+}
+
+func (v *pageRequest) rewindConfirmation(q *queueHead, flag string) *confirmation {
 	return &confirmation{
 		Title: v.t("jobs.rewind") + ": " + q.Name, Button: v.t("jobs.rewind"),
-		Says: append(says, v.t("jobs.rewindMargin")), Command: "cmq queue rewind " + q.Name + " " + flag,
+		Says: []string{v.t("jobs.rewindMargin")}, Command: "cmq queue rewind " + q.Name + " " + flag,
 	}
 }
 

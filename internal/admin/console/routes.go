@@ -159,6 +159,9 @@ func (r *route) serve(v *pageRequest) {
 		_ = r.run(v)
 	case v.ownFields.Has(cancelField):
 		v.returnToForm()
+	case v.ownFields.Has(forgetField):
+		v.forgetResponse()
+		v.redirect(v.Here)
 	case v.stamp.Account != "" && v.Account != "" && v.stamp.Account != v.Account: // its queues may have the same names
 		v.showFailure(http.StatusConflict, "error.otherAccount", nil)
 	case v.lostSecrets && !v.isRepetition(): // an empty field would keep the old secret
@@ -179,7 +182,7 @@ func (r *route) run(v *pageRequest) (failure error) {
 		}
 	}
 	if failure != nil {
-		v.Bad = v.errorText(failure)
+		v.Bad = v.failureText(failure)
 	}
 	if err := r.show(v); err != nil {
 		if v.Bad == v.errorText(err) {

@@ -58,13 +58,6 @@ func (v *pageRequest) ruleForm(r *api.AlarmRule) *form {
 	for m := api.MetricActive; m < api.MetricEnd; m++ {
 		metrics = append(metrics, option{m.String(), v.catalog.metricName(m)})
 	}
-	scopes := func(list []api.Scope) string {
-		names := make([]string, len(list))
-		for i, scope := range list {
-			names[i] = v.t("scope." + string(scope))
-		}
-		return strings.Join(names, ", ")
-	}
 	clears, side := "", "above"
 	if r.Clear != nil {
 		clears = thresholdText(r.Metric, *r.Clear)
@@ -96,7 +89,8 @@ func (v *pageRequest) ruleForm(r *api.AlarmRule) *form {
 			{Name: "clearFor", Duration: true, Flag: "clear-for", Label: v.t("rule.clearFor"), Now: formatShortDuration(r.ClearForSeconds)},
 		}},
 		group{v.t("rule.where"), append([]*field{
-			{Name: "scopes", Flag: "scope", Each: v.parseScopes, Label: v.t("rule.scopes"), Now: scopes(r.Scopes), Hint: scopes(known)},
+			{Name: "scopes", Flag: "scope", Each: v.parseScopes, Label: v.t("rule.scopes"),
+				Now: v.scopeNames(r.Scopes), Hint: v.scopeNames(known)},
 		}, where...)},
 		group{v.t("rule.notify"), []*field{
 			{Name: "severity", Flag: "severity", Label: v.t("rule.severity"), Now: string(r.Severity), Options: []option{{"warning", v.t("severity.warning")}, {"critical", v.t("severity.critical")}}},
@@ -104,6 +98,24 @@ func (v *pageRequest) ruleForm(r *api.AlarmRule) *form {
 			{Name: "disabled", Flag: "disabled", Label: v.t("message.state"), Now: strconv.FormatBool(r.Disabled), Options: []option{{"false", v.t("value.on")}, {"true", v.t("value.off")}}},
 			{Name: "advice", Flag: "advice", Lines: true, Label: v.t("rule.advice"), Now: r.Advice},
 		}})
+}
+
+func (v *pageRequest) scopeNames(list []api.Scope) string {
+	names := make([]string, len(list))
+	for i, scope := range list {
+		names[i] = v.t("scope." + string(scope))
+	}
+	return strings.Join(names, ", ")
+}
+
+// checkScopes records an error unless the rule has resource types, and all of them have its metric.
+func checkScopes(f *form, r *api.AlarmRule) {
+	lacksMetric := func(s api.Scope) bool { return s.Check(r.Metric) != nil }
+	if f.err == nil && (len(r.Scopes) == 0 || slices.ContainsFunc(r.Scopes, lacksMetric)) {
+		v, suitable := f.v, slices.DeleteFunc(slices.Clone(api.Scopes), lacksMetric)
+		metric := v.catalog.metricName(r.Metric)
+		f.err = v.localizedError("bad.scope", metric, v.scopeNames(suitable), v.t("rule.scopes"))
+	}
 }
 
 // parseScopes splits a list of scopes, and replaces their translated names with the names of the API.
@@ -130,6 +142,7 @@ func ruleOf(f *form) api.AlarmRule {
 	for _, scope := range f.v.parseScopes(f.value("scopes")) {
 		r.Scopes = append(r.Scopes, api.Scope(scope))
 	}
+	checkScopes(f, &r)
 	threshold := func(name string) float64 {
 		value, ok := parseThreshold(r.Metric, f.value(name))
 		f.check(name, ok)
@@ -181,7 +194,9 @@ func (v *pageRequest) deleteRule() error {
 	name := v.formValue("rule")
 	c := v.deletion(name, v.t("rule.deleteAbout"), "cmq alarm rule delete "+shellQuote(name))
 	if v.formValue("do") == "reset" {
-		c.Title, c.Button, c.Says = name, v.t("rule.reset"), []string{v.t("rule.resetAbout")}
+		c.Title = v.t("title.resetRule", name)
+		c.Button = v.t("rule.reset")
+		c.Says = []string{v.t("rule.resetAbout")}
 	}
 	if !v.confirmed(c) {
 		return nil

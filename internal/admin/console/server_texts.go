@@ -66,6 +66,9 @@ func (w *catalog) numberVerbs(format string) (numbered string) {
 
 // errorText returns the message of an error in the user's language, without the API's numbers.
 func (v *pageRequest) errorText(err error) string {
+	if outage := v.outageText(err); outage != "" {
+		return outage
+	}
 	if worded, ok := errors.AsType[api.Worded](err); ok && errors.As(err, new(*api.Error)) {
 		err = worded // a client of the API would not see the context of a refusal either
 	}
@@ -73,7 +76,7 @@ func (v *pageRequest) errorText(err error) string {
 	if p.Format == "" { // see plain_texts.go
 		p = api.Fixed(p.Text)
 	}
-	text := v.catalog.phrase(p)
+	text := v.catalog.phrase(v.addressUser(p))
 	if remedy := v.remedy(err); remedy != "" {
 		text += v.catalog.separator("; ") + remedy
 	}

@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/gob"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"html"
@@ -35,6 +36,7 @@ const (
 	stampField   = "form-stamp"
 	typedField   = "form-typed"   // on a confirmation: the sealed input of the form that it confirms
 	cancelField  = "form-cancel"  // the Cancel button of a confirmation
+	forgetField  = "form-forget"  // on a page with a new secret: the SubmissionID of the request that made it
 	secretPrefix = "form-secret-" // before the name of a password field: its sealed value
 )
 
@@ -196,6 +198,16 @@ func (v *pageRequest) hashSubmission() formstore.Key {
 		}
 	}
 	return formstore.Key(hash.Sum(nil))
+}
+
+// SubmissionID is the value of forgetField.
+func (v *pageRequest) SubmissionID() string { return hex.EncodeToString(v.submissionKey[:]) }
+
+// forgetResponse deletes the stored response that forgetField names, so that a reload cannot show its secret again.
+func (v *pageRequest) forgetResponse() {
+	if key, err := hex.DecodeString(v.ownFields.Get(forgetField)); err == nil && len(key) == len(formstore.Key{}) {
+		v.config.Forms.Forget(context.WithoutCancel(v.r.Context()), formstore.Key(key))
+	}
 }
 
 // actOnce calls act, which responds and returns the error that it has shown, unless the request is a repetition.

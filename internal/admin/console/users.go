@@ -87,11 +87,11 @@ func (v *pageRequest) userConfirmation(a *accessHead, change *adminapi.UserChang
 	c.actsOn(u.Number)
 	switch change.Do {
 	case "disable":
-		c.Title = u.Name
+		c.Title = v.t("title.disableUser", u.Name)
 		c.Button = v.t("access.disable")
 		c.Says = []string{v.t("user.disableAbout")}
 	case "revoke":
-		c.Title = u.Name
+		c.Title = v.t("title.revoke", u.Name)
 		c.Button = v.t("access.revoke")
 		c.Says = []string{v.t("user.revokeAbout", g.Describe())}
 		c.Command += " " + shellQuote(g.Policy) + formatFlags("queue", g.Queue, "topic", g.Topic)
@@ -106,14 +106,28 @@ func (v *pageRequest) userConfirmation(a *accessHead, change *adminapi.UserChang
 	return c, nil
 }
 
-// keyRefusal returns why a key cannot be disabled or deleted, or "". Both fail for the last usable key of a root user.
-func (v *pageRequest) keyRefusal(id string) string {
+// reviewKey says whose key is disabled or deleted. It returns why that is impossible, or "". Both fail for the last
+// usable key of a root user.
+func (v *pageRequest) reviewKey(c *confirmation, id string) string {
 	visible, err := adminapi.ListKeys.Call(v.r.Context(), v.admin(), nil)
 	if err != nil {
 		return ""
 	}
-	if !slices.ContainsFunc(visible.Keys, func(k adminapi.Key) bool { return k.ID == id }) {
+	i := slices.IndexFunc(visible.Keys, func(k adminapi.Key) bool { return k.ID == id })
+	if i < 0 {
 		return v.errorText(v.errNotFound(id))
+	}
+	isOtherOperatorKey := func(k adminapi.Key) bool {
+		isCurrent := k.Expires.IsZero() || k.Expires.After(v.config.Clock.Now())
+		return k.Operator && k.Enabled && isCurrent && k.ID != id
+	}
+	switch key := visible.Keys[i]; {
+	case !key.Operator:
+		c.Says = append(c.Says, v.t("key.ofUser", cmp.Or(key.User, "root")))
+	case slices.ContainsFunc(visible.Keys, isOtherOperatorKey):
+		c.Says = append(c.Says, v.t("key.ofOperator"))
+	default:
+		c.Says = append(c.Says, v.t("key.ofOperator"), v.t("key.lastOperator"))
 	}
 	return v.refusalText(errorOf(v.config.CheckChange(&meta.DeleteKey{ID: id})))
 }
@@ -179,14 +193,14 @@ func (v *pageRequest) changeKey(a *accessHead, do string) error {
 	id := v.formValue("id")
 	c := v.deletion(id, v.t("key.refusedAbout"), "cmq key "+shellQuote(do)+" "+shellQuote(id))
 	if do == "disable" {
-		c.Title, c.Button = id, v.t("access.disable")
+		c.Title, c.Button = v.t("title.disableKey", id), v.t("access.disable")
 	} else {
 		c.Type = id
 	}
 	if v.isSessionKey(id) {
 		c.Says = append(c.Says, v.t("key.own"))
 	}
-	c.Check = func() string { return v.keyRefusal(id) }
+	c.Check = func() string { return v.reviewKey(c, id) }
 	if do != "enable" && !v.confirmed(c) {
 		return nil
 	}

@@ -91,6 +91,9 @@ func (s *Store) Put(ctx context.Context, key Key, value []byte) {
 	s.tell(ctx, s.nodes(), opPut, key, value)
 }
 
+// Forget deletes a value. Its record still prevents a repetition.
+func (s *Store) Forget(ctx context.Context, key Key) { s.tell(ctx, s.nodes(), opForget, key, nil) }
+
 // Get returns a value, or nil if no node has it.
 func (s *Store) Get(ctx context.Context, key Key) []byte {
 	for _, node := range slices.Insert(s.nodes(), 0, s.cluster.Self) {

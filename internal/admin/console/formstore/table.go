@@ -20,6 +20,7 @@ const (
 	opRelease
 	opPut
 	opGet
+	opForget
 )
 
 const (
@@ -58,6 +59,8 @@ func (t *table) do(op operation, key Key, value []byte) (state, []byte) {
 		delete(t.records, key)
 	case op == opPut && before.state != stored:
 		t.add(&record{key: key, state: stored, value: value})
+	case op == opForget && before.state == stored:
+		t.dropValue(t.records[key])
 	}
 	return before.state, before.value
 }
