@@ -22,6 +22,7 @@ const (
 
 	// Limits on the work for one page. The client continues with the cursor.
 	maxAuditPeeks    = 128
+	maxAuditFetched  = 2048   // records that this node decodes
 	maxAuditSearched = 50_000 // records that the ledger's leader has examined
 )
 
@@ -117,7 +118,8 @@ func (h *ledgerHandlers) readAuditBackward(ctx context.Context, q *auditQuery) e
 	for _, word := range q.words() {
 		scans = append(scans, &auditScan{word: word, positions: []uint64{q.at.position}})
 	}
-	for peeks, searched := 0, 0; len(scans) > 0; {
+	var peeks, fetched, searched int
+	for len(scans) > 0 {
 		s := slices.MaxFunc(scans, func(a, b *auditScan) int { return cmp.Compare(a.positions[0], b.positions[0]) })
 		q.at.position = s.positions[0]
 		switch {
@@ -126,7 +128,7 @@ func (h *ledgerHandlers) readAuditBackward(ctx context.Context, q *auditQuery) e
 				return nil
 			}
 			s.bodies, s.positions = s.bodies[1:], s.positions[1:]
-		case peeks >= maxAuditPeeks || searched >= len(scans)*maxAuditSearched:
+		case peeks >= maxAuditPeeks || fetched >= maxAuditFetched || searched >= len(scans)*maxAuditSearched:
 			q.setCursor()
 			return nil
 		default:
@@ -134,7 +136,9 @@ func (h *ledgerHandlers) readAuditBackward(ctx context.Context, q *auditQuery) e
 			if err != nil {
 				return err
 			}
-			peeks, searched = peeks+1, searched+n
+			peeks++
+			fetched += len(s.bodies)
+			searched += n
 		}
 		scans = slices.DeleteFunc(scans, func(s *auditScan) bool { return len(s.positions) == 0 })
 	}
