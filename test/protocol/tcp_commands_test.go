@@ -112,7 +112,6 @@ func TestTCPCommands(t *testing.T) {
 			{"batch send, none", batchSendTo(2, "jq", 0), result(api.ErrParameterBatch("msgBody"))},
 			{"batch send, 17", batchSendTo(2, "jq", 0, full...), result(api.ErrParameterBatch("msgBody"))},
 			{"batch send, 17 prepared", with(batchSendTo(2, "jq", 0, full...), func(m *pb.CMQProto) {
-				m.Wide = new(true)
 				m.TcpBatchSendMsg.IsTransaction = proto.Int32(1)
 			}), result(api.ErrParameterBatch("msgBody"))},
 			{"batch send, one empty", batchSendTo(2, "jq", 0, "a", ""), result(api.ErrBodyEmpty)},
