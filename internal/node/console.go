@@ -27,6 +27,7 @@ func (n *Node) newConsole(backend *frontend.Backend) http.Handler {
 		LastKnownKeys: n.keys,
 		MaxWide:       n.opt.maxWide(),
 		CheckChange:   func(c meta.Command) *api.Error { return n.meta.Table().Check(c) },
+		Metadata:      func() *meta.Table { return n.meta.Table() },
 
 		PublicURL: n.opt.PublicURL, AWSNumber: func(account string) string { return n.awsServer.AWSNumber(account) },
 	})

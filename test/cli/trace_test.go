@@ -20,7 +20,7 @@ func TestTraceOfAMessage(t *testing.T) {
 	mustRun(t, at, "queue", "create", "orders", "--dead-letter", "failed", "--max-receives", "5", "--visibility-timeout", "1h")
 	id := strings.TrimSpace(mustRun(t, at, "send", "orders", "x"))
 	_, row, _ := strings.Cut(mustRun(t, at, "receive", "orders"), "\n")
-	require.Regexp(t, `orders +sent +AKIDa at 127.0.0.1 +stored on node 1\n`+
+	require.Regexp(t, `orders +sent +AKIDa at 127.0.0.1 +replica set now on node 1\n`+
 		`.* received +AKIDa at 127.0.0.1 +delivery 1; in flight until .*\nnow +orders +in flight +AKIDa`,
 		mustRun(t, "", "trace", id, "--endpoint", at))
 	mustRun(t, at, "dead-letter", "orders", strings.Fields(row)[1], "--error", "no\n\x1b[2Jcustomer")

@@ -6,7 +6,9 @@ import (
 	"html"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -111,4 +113,125 @@ func TestRewindToAMessageNamesItAndCountsFromIt(t *testing.T) {
 	review := s.pressAccepted(f)
 	require.Regexp(t, `Message [0-9a-f-]{8,} and all later .* up to 3\.`, review)
 	require.Contains(t, s.pressAccepted(s.confirmationIn(f, review)), "Messages restored: 3.")
+}
+
+func TestEndOfAShareAsksAgainIfMoreWouldBeLost(t *testing.T) {
+	t.Parallel()
+	s := open(t, enableMonitoring).signInWithBothKeys()
+	_, owner := s.asAdministratorOf("shop")
+	number, partner := s.asAdministratorOf("partner")
+	const at = "access/shares"
+	owner.postAccepted("topics", "name", "events")
+	owner.postAccepted(at, "do", "share", "kind", "topic", "name", "events", "with", number, "preset", "subscriber")
+	f := owner.form(at, "Remove offer")
+	review := owner.pressAccepted(f)
+	askedAgain := func(text string) {
+		var status int
+		status, review = owner.press(owner.confirmationIn(f, review))
+		require.Equal(t, http.StatusConflict, status)
+		require.Contains(t, review, text)
+	}
+
+	partner.pressAccepted(partner.form(at, "Accept"))
+	askedAgain("The account partner can no longer use")
+	require.Contains(t, owner.page("topic/events/delete"), "The account partner uses events under the name events.")
+	partner.postAccepted("new-queue", "name", "inbox")
+	partner.postAccepted("topic/events/subscribe", "subscription", "p2", "protocol", "queue", "endpoint", "inbox")
+	askedAgain("Its subscription p2 is deleted")
+	require.Contains(t, owner.pressAccepted(owner.confirmationIn(f, review)), "Nothing is shared.")
+}
+
+func TestSharedQueueWithALongNameIsAcceptedAndItsDeletionNamesThePartner(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	_, owner := s.asAdministratorOf("shop")
+	number, partner := s.asAdministratorOf("partner")
+	const at = "access/shares"
+	name := strings.Repeat("q", 79)
+	owner.postAccepted("new-queue", "name", "dead")
+	owner.postAccepted("new-queue", "name", name, "deadLetter", "dead", "receives", "3")
+	owner.postAccepted(at, "do", "share", "name", name, "with", number, "preset", "producer")
+	require.Contains(t, partner.errorsOf(partner.form(at, "Accept", "alias", name), "en")[0], "up to 64 letters")
+	partner.pressAccepted(partner.form(at, "Accept"))
+	for _, review := range []string{
+		owner.page("queue/" + name + "/delete"), owner.postAccepted("queues", "do", "delete", "queue", name),
+	} {
+		require.Contains(t, review, "The account partner uses "+name)
+		require.Contains(t, review, "stay in dead. They can then be moved, but no longer redriven.")
+	}
+}
+
+func TestChineseCommasSeparateTags(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	s.postAccepted("new-queue", "name", "q")
+	s.postAccepted("topics", "name", "t")
+	s.postAccepted("topic/t/subscribe", "subscription", "s", "protocol", "queue", "endpoint", "q", "tags", "a，b、c")
+	for _, tags := range []string{"a", "x，b", "c、y"} {
+		s.pressAccepted(s.form("topic/t/publish", "Publish message", "body", "tagged", "tags", tags))
+	}
+	s.awaitReady("q", 3)
+}
+
+func TestEverydayMistakesAreExplainedInChinese(t *testing.T) {
+	t.Parallel()
+	s := open(t).signInWithBothKeys()
+	s.postAccepted("new-queue", "name", "q")
+	s.postAccepted("topics", "name", "t")
+	subscribe := s.form("topic/t/subscribe", "Subscribe", "subscription", "s", "endpoint", "q")
+	for want, f := range map[string]*htmlForm{
+		"最多 38 位的数值":    s.form("queue/q/send", "Send message", "body", "x", "header", "total:Number=abc"),
+		"请把它放入数组":       subscribe.fill("filterPolicy", `{"a":"b"}`),
+		"没有运算符":         subscribe.fill("filterPolicy", `{"a":[{"near":1}]}`),
+		"无效。Policy 必须是": s.form("queue/q/settings", "Review changes", "awsAttributes", "Policy=x"),
+	} {
+		require.Contains(t, strings.Join(s.errorsOf(f, "zh"), " "), want)
+	}
+}
+
+func TestBrowserRestoresNoInputThatWouldBeStoredTwice(t *testing.T) {
+	t.Parallel()
+	s := openFurnished(t)
+	for _, at := range []string{"queue/q/send", "topic/t/publish", s.messages["edit"], "alarms/silences"} {
+		require.Regexp(t, `<form method="post"[^>]* autocomplete="off">`, s.page(at), at)
+	}
+}
+
+func TestReviewOfAQuotaSaysWhatStops(t *testing.T) {
+	t.Parallel()
+	s := open(t, enableMonitoring).signInWithBothKeys()
+	s.postAccepted("new-queue", "name", "q")
+	s.postAccepted("queue/q/send", "body", "x", "copies", "8")
+	review := func(queues, messages string) string {
+		return s.postAccepted("access/quotas", "queues", queues, "messages", messages)
+	}
+	require.Eventually(t, func() bool { return strings.Contains(review("1", "5"), "it had at least 8.") },
+		waitTimeout, 100*time.Millisecond)
+	require.Contains(t, review("1", "5"), "unable to create queues")
+	require.NotRegexp(t, "unable to create|at once", review("2", "9"))
+}
+
+func TestDeletionOfAQueueNamesItsJobsAndSources(t *testing.T) {
+	t.Parallel()
+	s := open(t).withDeadLetterQueue("orders")
+	s.postAccepted("new-queue", "name", "target")
+	s.postAccepted("queue/orders/send", "body", "slow", "copies", "500")
+	s.confirm("orders", "queue/orders/jobs", "do", "move", "target", "target", "rate", "1")
+	require.Contains(t, s.page("queue/target/delete"), "from orders to target, and will fail.")
+	require.Contains(t, s.postAccepted("queues", "queue", "target"), "from orders to target, and will fail.")
+	require.Contains(t, s.postAccepted("queue/target/clear"), "from orders to target, so more will arrive.")
+	require.Contains(t, s.postAccepted("queue/orders/clear"), "The queue orders has a job that has not finished.")
+	require.Contains(t, s.postAccepted("queues", "queue", "orders", "queue", "failed"), "It is used by: orders.")
+}
+
+func TestReviewOfFailedMessagesListsThemWhenItAsksAgain(t *testing.T) {
+	t.Parallel()
+	s := openFurnished(t)
+	const at = "topic/t/subscription/s/failed-messages"
+	review := s.postAccepted(at, "do", "delete")
+	require.Contains(t, review, "may also take messages that fail after this review")
+	status, again := s.submit(review, at, "confirm", "", "reviewed.count", "0")
+	require.Equal(t, http.StatusConflict, status)
+	require.Contains(t, again, s.messages["failed"])
+	require.Contains(t, s.page(s.messages["ready"]), "its replica set is now on node")
 }

@@ -106,6 +106,8 @@ func TestCountOfASharedDeadLetterQueueIsLabelled(t *testing.T) {
 	s.deadLetter("orders", "x", "", client.SendOptions{})
 	s.awaitReady("failed", 1)
 	require.NotContains(t, s.page("queue/orders")+s.page("queues"), "all sources")
+	s.awaitText("queue/orders", "All messages in its dead-letter queue")
+	s.awaitText("queues", ">any origin<")
 	s.postAccepted("new-queue", "name", "mail", "deadLetter", "failed", "receives", "5")
 	s.awaitText("queue/mail", "In the shared dead-letter queue, from all sources")
 	s.awaitText("queues", ">all sources<")

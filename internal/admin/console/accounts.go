@@ -71,7 +71,9 @@ func (v *pageRequest) changeAccount(a *accessHead) error {
 		c.Type = name
 		c.Why = v.cannotDeleteAccount(a, change.Account)
 	case "disable":
-		c.Title, c.Button, c.Says = name, v.t("access.disable"), []string{v.t("account.disableAbout")}
+		c.Title = v.t("title.disableAccount", name)
+		c.Button = v.t("access.disable")
+		c.Says = []string{v.t("account.disableAbout")}
 	case "enable":
 		c = nil
 	default:
@@ -138,36 +140,32 @@ func (v *pageRequest) setQuotas(a *accessHead) error {
 		Queues: int(get("queues")), Topics: int(get("topics")), Connections: int(get("connections")),
 		Requests: get("requests"), QueueRequests: get("queue-requests"), Bytes: get("bytes"), Messages: get("messages"),
 	}}
+	f.notices = func() []string { return v.quotaNotices(&a.Account, &change.Quotas) }
 	return f.review(a.Named(a.Number), "cmq account limit "+a.Number, func() error {
 		return changeAccess(v, a, adminapi.ChangeAccount, change, "access/quotas")
 	})
 }
 
-type sharesPage struct {
-	Shares []adminapi.Share
-	Paging
-}
-
-func (v *pageRequest) shares(a *accessHead) error {
-	all, err := adminapi.ListShares.Call(v.r.Context(), v.admin(), nil)
-	if err != nil {
-		return err
+// quotaNotices says what an account can no longer do under lower quotas.
+func (v *pageRequest) quotaNotices(a *adminapi.Account, after *adminapi.Quotas) (notices []string) {
+	lowers := func(from, to int64) bool { return to > 0 && (from == 0 || to < from) }
+	if lowers(int64(a.Quotas.Queues), int64(after.Queues)) && a.Queues >= after.Queues {
+		notices = append(notices, v.t("quotas.queues", a.Queues))
 	}
-	v.Commands = []string{"cmq share list", "cmq share add NAME --with ACCOUNT producer" + a.flag()}
-	list, paging := paged(v, slices.DeleteFunc(all.Shares, func(s adminapi.Share) bool { return s.Owner != a.Number && s.With != a.Number }))
-	return v.renderPage("shares", v.t("tab.shares"), &sharesPage{list, paging})
-}
-
-func (v *pageRequest) changeShare(a *accessHead) error {
-	name := v.formValue("name")
-	share := adminapi.Share{Queue: name, Owner: cmp.Or(v.formValue("owner"), a.Number), With: v.formValue("with"), As: v.formValue("alias"), Preset: v.formValue("preset")}
-	command := "cmq share remove " + shellQuote(name) + formatFlags("with", share.With, "account", share.Owner)
-	if v.formValue("kind") == "topic" {
-		share.Queue, share.Topic, command = "", name, command+" --topic"
+	if lowers(int64(a.Quotas.Topics), int64(after.Topics)) && a.Topics >= after.Topics {
+		notices = append(notices, v.t("quotas.topics", a.Topics))
 	}
-	if v.formValue("do") == "unshare" && !v.confirmed(&confirmation{Title: name, Button: v.t("share.end"), Command: command,
-		Says: []string{v.t("share.endAbout", a.Named(share.With))}}) {
-		return nil
+	if !lowers(a.Quotas.Messages, after.Messages) {
+		return notices
 	}
-	return changeAccess(v, a, adminapi.ChangeShare, &adminapi.ShareChange{Do: v.formValue("do"), Share: share}, "access/shares")
+	notices = append(notices, v.t("quotas.rule", formatNumber(after.Messages)))
+	var held int64 // an unknown value is 0
+	for _, metric := range []api.Metric{api.MetricActive, api.MetricLocked, api.MetricDelayed} {
+		value, _ := v.config.Monitor.CurrentValue(api.Subject{Scope: api.ScopeAccount, Account: a.Number}, metric)
+		held += int64(value)
+	}
+	if held >= after.Messages {
+		notices = append(notices, v.t("quotas.messages", formatNumber(held)))
+	}
+	return notices
 }

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -19,6 +20,24 @@ func (v *pageRequest) CannotDeleteQueue(q *api.Queue) string {
 		return v.t("queue.hasSources")
 	}
 	return why
+}
+
+// deletionRefusal is CannotDeleteQueue for a review, which also names the sources of a dead-letter queue.
+func (v *pageRequest) deletionRefusal(q *queueHead) string {
+	why := v.CannotDeleteQueue(q.Queue)
+	if why != v.t("queue.hasSources") {
+		return why
+	}
+	var names []string
+	for _, source := range v.sourcesOf(q) {
+		if name := source.String(); name != "" {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return why
+	}
+	return why + " " + v.t("queue.usedBy", strings.Join(names, ", "))
 }
 
 // CannotDeleteTopic is about DeleteTopic.

@@ -58,6 +58,7 @@ type Config struct {
 	Endpoint  func(url string) error // returns an error for a URL to which the node never delivers messages
 
 	CheckChange func(meta.Command) *api.Error // see meta.Table.Check; it checks no permissions
+	Metadata    func() *meta.Table            // this node's copy; the caller must check permissions
 
 	PublicURL string                      // see awscall.Config.PublicURL; may be empty
 	AWSNumber func(account string) string // returns the 12 digits of an account in URLs and ARNs

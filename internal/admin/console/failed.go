@@ -104,9 +104,15 @@ func (v *pageRequest) changeFailed(t *topicHead) error {
 		c.Says = append(c.Says, v.effectsOfRedrive(t.Sub.Subscription, hurry)...)
 	}
 	c.selects(n)
-	if !v.confirming() && v.Denied("PeekSubscriptionMessage", name) == "" {
-		sample, _ := v.scan(name, look, failedSample, nil) // the confirmation works without it
-		c.Messages = sample.Messages
+	if len(look.IDs) == 0 {
+		c.Says = append(c.Says, v.t("failed.commandTakesMore"))
+	}
+	c.Check = func() string {
+		if v.Denied("PeekSubscriptionMessage", name) == "" {
+			sample, _ := v.scan(name, look, failedSample, nil) // the confirmation works without it
+			c.Messages = sample.Messages
+		}
+		return ""
 	}
 	if !v.confirmed(c) {
 		return nil

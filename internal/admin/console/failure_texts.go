@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -36,6 +37,21 @@ func (v *pageRequest) failureText(err error) string {
 		return outage + " " + v.t("form.unknownEffect")
 	}
 	return outage + " " + v.t("form.noEffect")
+}
+
+// awsErrorCode matches the code with which an error of SQS or SNS begins.
+var awsErrorCode = regexp.MustCompile(`^[A-Z][\w.]+: `)
+
+// awsAttributeText returns the reason why the setting awsAttributes was refused, or "" for any other error. The API
+// reports that as a value out of range.
+func (v *pageRequest) awsAttributeText(err error) string {
+	const name = "awsAttributes"
+	refusal, ok := errors.AsType[*api.Error](err)
+	if !ok || len(refusal.Args) != 2 || refusal.Args[0].Text != api.ErrParameterRange(name).Text {
+		return ""
+	}
+	why := awsErrorCode.ReplaceAllString(refusal.Args[1].Text, "")
+	return v.t("bad.settingValue", v.catalog.label(name), v.catalog.translate(why))
 }
 
 // ownDenial finds the part of an error which says that the signed-in user lacks a permission. The server names the

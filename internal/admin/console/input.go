@@ -88,9 +88,10 @@ func standardTime(text string) string {
 	return text
 }
 
-// splitCommas splits a comma-separated list, trims the items and drops empty items.
+// splitCommas splits a comma-separated list, trims the items and drops empty items. The commas of a Chinese keyboard
+// separate too.
 func splitCommas(text string) (list [][]byte) {
-	for word := range strings.SplitSeq(text, ",") {
+	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return strings.ContainsRune(",，、", r) }) {
 		word = strings.TrimSpace(word)
 		if word != "" {
 			list = append(list, []byte(word))

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -138,6 +139,40 @@ func (v *pageRequest) describeContent(c *confirmation, q *queueHead, total strin
 		c.destroys(loss{"messages" + q.Name, total})
 	}
 	c.destroys(v.contentLosses(q)...)
+}
+
+// describeDependents says what else stops working if a queue is deleted.
+func (v *pageRequest) describeDependents(c *confirmation, q *queueHead) {
+	c.destroys(v.feederLosses(q)...)
+	if v.Denied("DeleteQueue", q.Name) == "" {
+		c.destroys(v.shareLosses(false, q.Name)...)
+	}
+	if q.DeadLetterName != "" {
+		c.Says = append(c.Says, v.t("end.deadLetters", q.Name, q.DeadLetterName))
+	}
+}
+
+// describeJobs makes a review name the unfinished jobs that take messages from the queues or move messages to them.
+// The key of the text for the latter is feeding. Listing jobs asks all sets, so only the review does it.
+func (v *pageRequest) describeJobs(c *confirmation, feeding string, queues ...string) {
+	isAffected := func(name string) bool {
+		return slices.ContainsFunc(queues, func(queue string) bool { return strings.EqualFold(queue, name) })
+	}
+	c.Check = func() string {
+		v.callIfAllowed(frontend.ListJob, "", func(ctx context.Context, all frontend.Target) {
+			jobs, _ := v.config.Backend.Jobs(ctx, all) // the review works without them
+			for _, j := range jobs {
+				switch {
+				case j.ID == 0 || j.State.Over():
+				case isAffected(j.Queue):
+					c.Says = append(c.Says, v.t("end.ownJob", j.Queue))
+				case isAffected(j.Spec.Target):
+					c.Says = append(c.Says, v.t(feeding, j.Queue, j.Spec.Target))
+				}
+			}
+		})
+		return ""
+	}
 }
 
 // feederLosses names the subscriptions that can no longer deliver if a queue is deleted.

@@ -130,11 +130,12 @@ func (v *pageRequest) deleteQueues() error {
 		}
 		c.actsOn(q.ID)
 		v.describeContent(c, q, v.t("queues.holds", name, q.count()))
-		c.destroys(v.feederLosses(q)...)
-		if why := v.CannotDeleteQueue(q.Queue); why != "" && c.Why == "" {
+		v.describeDependents(c, q)
+		if why := v.deletionRefusal(q); why != "" && c.Why == "" {
 			c.Why = name + ": " + why
 		}
 	}
+	v.describeJobs(c, "end.feedingJob", names...)
 	c.Says = append(c.Says, v.t("end.arrivals"))
 	if !v.confirmed(c) {
 		return nil

@@ -120,7 +120,7 @@ func checkScopes(f *form, r *api.AlarmRule) {
 
 // parseScopes splits a list of scopes, and replaces their translated names with the names of the API.
 func (v *pageRequest) parseScopes(text string) []string {
-	names := splitCommaStrings(strings.NewReplacer("，", ",", "、", ",").Replace(text))
+	names := splitCommaStrings(text)
 	for _, scope := range api.Scopes {
 		if i := slices.Index(names, v.t("scope."+string(scope))); i >= 0 {
 			names[i] = string(scope)

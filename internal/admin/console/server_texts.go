@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +29,9 @@ func readTranslations(kind, code string) (entries map[string]string) {
 	return entries
 }
 
+// endWithText has the formats whose last argument is a text of the server that arrives as a plain value.
+var endWithText = []string{"the attribute %.64q must have %s", "the filter policy is not valid: %s"}
+
 // phrase translates a phrase by its format. Names and other values stay as they are.
 func (w *catalog) phrase(p api.Phrase) string {
 	if p.Format == "" {
@@ -46,6 +50,9 @@ func (w *catalog) phrase(p api.Phrase) string {
 		text := w.phrase(arg)
 		if i == 0 && isAboutParameter(p.Format) {
 			text = w.label(arg.Text)
+		}
+		if i == len(p.Args)-1 && slices.Contains(endWithText, p.Format) {
+			text = w.translate(arg.Text)
 		}
 		replacements = append(replacements, fmt.Sprintf("{%d}", i+1), text, fmt.Sprintf("{-%d}", i+1), "")
 	}
@@ -66,8 +73,8 @@ func (w *catalog) numberVerbs(format string) (numbered string) {
 
 // errorText returns the message of an error in the user's language, without the API's numbers.
 func (v *pageRequest) errorText(err error) string {
-	if outage := v.outageText(err); outage != "" {
-		return outage
+	if text := cmp.Or(v.outageText(err), v.awsAttributeText(err)); text != "" {
+		return text
 	}
 	if worded, ok := errors.AsType[api.Worded](err); ok && errors.As(err, new(*api.Error)) {
 		err = worded // a client of the API would not see the context of a refusal either

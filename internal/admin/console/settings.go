@@ -190,10 +190,11 @@ func (v *pageRequest) checkQueueChange(q *queueHead, settings api.QueueSettings,
 func (v *pageRequest) deleteQueue(q *queueHead) error {
 	c := &confirmation{
 		Title: v.t("title.delete", q.Name), Button: v.t("end.delete"), Type: q.Name, Back: "queue/" + q.Name,
-		Why: v.CannotDeleteQueue(q.Queue), Command: "cmq queue delete " + q.Name,
+		Why: v.deletionRefusal(q), Command: "cmq queue delete " + q.Name,
 	}
 	v.describeContent(c, q, v.t("end.all", q.count()))
-	c.destroys(v.feederLosses(q)...)
+	v.describeDependents(c, q)
+	v.describeJobs(c, "end.feedingJob", q.Name)
 	c.Says = append(c.Says, v.t("end.arrivals"))
 	if !v.confirmed(c) {
 		return nil
@@ -211,6 +212,7 @@ func (v *pageRequest) clearQueue(q *queueHead) error {
 		Why: v.Denied("ClearQueue", q.Name), Command: "cmq queue clear " + q.Name,
 	}
 	v.describeContent(c, q, v.t("end.messages", q.count()))
+	v.describeJobs(c, "end.refillingJob", q.Name)
 	c.Says = append(c.Says, v.t("end.arrivals"))
 	if !v.confirmed(c) {
 		return nil

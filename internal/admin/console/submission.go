@@ -29,7 +29,8 @@ import (
 
 // A form acts once. render gives each form that posts a hidden stamp, which is new whenever a page is rendered. Two
 // requests with the same stamp and the same input are one submission: the first acts, and the other gets its response.
-// A page or a handler has to do nothing for this.
+// A page or a handler has to do nothing for this, with one exception. After Back, a browser may fetch the page again,
+// with a new stamp, and restore the old input. A form that would then add a duplicate has autocomplete="off".
 
 // The fields that this file and kept_input.go add to forms. Handlers do not see them.
 const (

@@ -257,6 +257,9 @@ func (v *pageRequest) deleteTopic(t *topicHead) error {
 		c.destroys(loss{"window", v.t("window.messages", v.windowCount(t)) + " " + v.t("window.deletedWithTopic")})
 		c.Says = append(c.Says, v.t("end.arrivals"))
 	}
+	if v.Denied("DeleteTopic", t.Name) == "" {
+		c.destroys(v.shareLosses(true, t.Name)...)
+	}
 	c.Type = t.Name
 	c.Back = "topic/" + t.Name
 	c.Why = v.CannotDeleteTopic(t)

@@ -154,7 +154,9 @@ func checkShare(table *meta.Table, x *api.Sharing) error {
 	case x.With == x.Owner:
 		return adminapi.Errorf(adminapi.CodeInvalidRequest, "an account cannot share with itself; give its users permissions with: cmq user grant")
 	case !api.ValidName(x.As):
-		return adminapi.Errorf(adminapi.CodeInvalidRequest, "%q cannot be the name of a %s that is shared; give another name with --as", x.As, what)
+		return adminapi.Errorf(adminapi.CodeInvalidRequest, "%q cannot be the name of a %s that is shared; "+
+			"such a name begins with a letter, and has up to 64 letters, digits, hyphens and underscores; "+
+			"give another name with --as", x.As, what)
 	case invalid != nil:
 		return invalid
 	case x.Topic && table.Topic(x.Owner, x.Name) == nil, !x.Topic && table.Queue(x.Owner, x.Name) == nil:

@@ -227,9 +227,9 @@ func eventDetails(e *client.TraceEvent) string {
 	}
 	nodes := strings.ReplaceAll(strings.Trim(fmt.Sprint(e.Nodes), "[]"), " ", ", ")
 	if len(e.Nodes) > 1 {
-		parts = append(parts, "stored on nodes "+nodes)
+		parts = append(parts, "replica set now on nodes "+nodes)
 	} else {
-		parts = append(parts, withLabel("stored on node ", nodes))
+		parts = append(parts, withLabel("replica set now on node ", nodes))
 	}
 	parts = append(parts, withLabel(cmp.Or(untilLabels[e.Event], "in flight until "), traceTime(e.Until)))
 	if e.OtherSite {
