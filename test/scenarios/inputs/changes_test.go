@@ -34,10 +34,10 @@ func TestChangeCannotTakeTheEffectFromAValue(t *testing.T) {
 			{"CreateTopic", "", ""},
 			{"Subscribe", "protocol=http endpoint=$https ca=$ca concurrency=5", ""},
 			{setSubscription, "ordered=1", "the stored concurrency would lose its effect"},
-			{"Check" + setSubscription, "notifyStrategy=BACKOFF_RETRY", "--concurrency=0"},
+			{"Check" + setSubscription, "notifyStrategy=BACKOFF_RETRY", "the stored concurrency would lose"},
 			{setSubscription, "ordered=1 concurrency=0", ""},
 			{setSubscription, "concurrency=1", ""},
-			{setSubscription, "newEndpoint=$http", "--ca=''"},
+			{setSubscription, "newEndpoint=$http", "the stored ca would lose its effect"},
 			{setSubscription, "newEndpoint=$http ca=", ""},
 			{setSubscription, "bindingKey.1=a", "the topic filters by tags"},
 		})
