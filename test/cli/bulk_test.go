@@ -348,6 +348,23 @@ func TestReceiveReleasesWhatItCouldNotWrite(t *testing.T) {
 	}
 }
 
+func TestSendSaysHowToContinueAfterItsOutputFails(t *testing.T) {
+	t.Parallel()
+	for cause, want := range map[error]int{syscall.ENOSPC: exit.Failure, syscall.EPIPE: 141} {
+		r := newBulkRig(t)
+		r.lines(exit.OK, nil, "queue create q")
+		reader, stdout := io.Pipe()
+		reader.CloseWithError(&os.PathError{Op: "write", Path: "out", Err: cause})
+		input := numbered(1, 600)
+		code, errs := r.start(t.Context(), strings.NewReader(asInput(input)), stdout, "send q --lines")
+		require.Equal(t, want, code, errs)
+		advice := regexp.MustCompile(`--from-line \d+`).FindString(errs)
+		require.NotEmpty(t, advice, errs)
+		r.lines(exit.OK, input, "send q --lines "+advice)
+		require.Equal(t, input, r.bodies())
+	}
+}
+
 func TestInterruptedReceiveDeletesWhatItHasWritten(t *testing.T) {
 	t.Parallel()
 	r := newBulkRig(t)

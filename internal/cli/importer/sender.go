@@ -15,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/cli/advice"
+	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
@@ -94,7 +95,14 @@ func (s *sender) sendWithProgress(ctx context.Context, from *openedInput, sent f
 	s.progress = s.config.newProgress(from.messages, sent)
 	s.quiet = s.progress.to != nil && output.IsTerminal(s.config.Stdout) && !s.config.JSON
 	defer s.progress.clear()
-	return s.sendAll(ctx, from)
+	return interrupt.CatchBrokenPipe(func() error {
+		err := s.sendAll(ctx, from)
+		if interrupt.IsBrokenPipe(err) { // the command then ends silently, but the rest of the input is unsent
+			s.progress.clear()
+			fmt.Fprintln(s.config.Stderr, "cmq:", err)
+		}
+		return err
+	})
 }
 
 // resume sends a file with a bookmark, and continues where an earlier run has stopped.
@@ -227,7 +235,7 @@ func (s *sender) sendRequests(ctx context.Context, all [][]inputMessage) error {
 			s.noteDuplicates(ctx, some[:stored], result)
 			s.sent += stored
 			if err := s.print(result); err != nil {
-				return err
+				return s.outputFailure(some[:stored], err)
 			}
 			s.progress.update()
 			if stored < len(some) { // the earlier run has stored neither this request nor a later one
@@ -323,6 +331,20 @@ func (s *sender) print(result client.SendResult) error {
 	}
 	_, err := lines.WriteTo(s.config.Stdout)
 	return err
+}
+
+// outputFailure says how to continue after the ids of the stored messages could not be printed.
+func (s *sender) outputFailure(stored []inputMessage, err error) error {
+	err = fmt.Errorf("cannot print the ids: %w", err)
+	if s.bookmark != nil {
+		return fmt.Errorf("%w\nrun the same command again to continue; no message is sent twice", err)
+	}
+	last := stored[len(stored)-1].line
+	if last == 0 {
+		return fmt.Errorf("%w\nmessages sent: %d", err, s.sent)
+	}
+	return fmt.Errorf("%w\nall lines up to %d were sent, and no others; continue with: --from-line %d",
+		err, last, last+1)
 }
 
 // lineError says at which line the sending of an input stopped, so that the user can continue without losing or duplicating
