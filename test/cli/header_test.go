@@ -26,7 +26,7 @@ func TestHeaders(t *testing.T) {
 	}
 	code, _, errs = call(t, endpoint, `{"msgBody":"x","msgHeaders":{"a":1}}`, "send", "q", "--jsonl")
 	require.Equal(t, exit.Failure, code)
-	require.Contains(t, errs, "msgHeaders must be a json object")
+	require.Contains(t, errs, "a value is text")
 	call(t, endpoint, "", "queue", "peek", "q", "--header", "a=b=c")
 	require.Equal(t, []string{"a", "b=c"}, []string{f.last.Get("headerName"), f.last.Get("headerValue")})
 }

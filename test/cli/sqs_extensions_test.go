@@ -57,7 +57,7 @@ func TestNothingIsChangedAtAServerThatIgnoresASetting(t *testing.T) {
 	for _, verb := range []string{"create", "set"} {
 		code, _, errs := call(t, endpoint, "", "queue", verb, "q", "--sqs-extensions")
 		require.Equal(t, exit.Failure, code)
-		require.Contains(t, errs, "the server does not support the setting sqsExtensions")
+		require.Contains(t, errs, "the server does not support the setting --sqs-extensions")
 	}
 }
 

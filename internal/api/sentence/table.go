@@ -42,7 +42,7 @@ var table = []struct {
 	{api.ErrDeadLetterNest, "a dead-letter queue cannot have its own dead-letter queue"},
 	{api.ErrDeadLetterInUse, "the queue cannot be deleted, because it is in use as a dead-letter queue"},
 	{api.ErrDeadLetterQueue, "the dead-letter policy names no queue"},
-	{api.ErrDeadLetterPolicy, "the dead-letter policy must choose between a receive count and an age"},
+	{api.ErrDeadLetterPolicy, "a dead-letter policy needs either a maximum receive count or a maximum age"},
 	{api.ErrNoDeadLetters, "the queue has no dead-letter queue; choose one in its settings"},
 	{api.ErrDeadLetterBinds, "6 queues already use this dead-letter queue, which is the maximum"},
 	{api.ErrBodyEmpty, "the message body is empty"},
@@ -51,7 +51,7 @@ var table = []struct {
 	{api.ErrHeaderFilter, "the header filter is not valid; write NAME=TEXT, or NAME to match any value; " +
 		"the maximum is 16 filters and 1 KiB in total"},
 	{api.ErrHeaders, "the message headers are not valid; a message can have up to 16 headers, 4 KiB in total; " +
-		"a name has up to 64 letters, digits, '-', '_' and '.', and a value has no control characters"},
+		"a name has up to 64 letters, digits, '-', '_' and '.', and a value is text without control characters"},
 	{api.ErrDelayRange, "the delay is out of range"},
 	{api.ErrHeapFull, "the message quota is reached"},
 	{api.ErrTooMany, "the queue has its maximum number of messages in flight"},
@@ -96,7 +96,7 @@ var table = []struct {
 	{api.ErrUserNotExist, "there is no such user"},
 	{api.ErrUserExists, "the user already exists"},
 	{api.ErrPolicyNotExist, "there is no such policy"},
-	{api.ErrPolicyExists, "the policy already exists, or another request has just changed it"},
+	{api.ErrPolicyExists, "a policy with this name already exists, or somebody else has just changed it"},
 	{api.ErrPermissionsLimit, "the maximum number of accounts, users, policies or grants is reached"},
 	{api.ErrNoJob, "the job has ended, or a newer job has replaced it"},
 	{api.ErrParameterKey("%s"), "the parameter name %s is not valid"},

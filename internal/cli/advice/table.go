@@ -40,7 +40,7 @@ const (
 
 	// HeaderRule states the limits of message headers.
 	HeaderRule = "a message can have up to 16 headers, 4 KiB in total; a name has up to 64 letters, digits, '-', '_' and '.', " +
-		"and a value has no control characters"
+		"and a value is text without control characters"
 
 	Finalize = "when all nodes run the new release, an operator runs: cmq cluster version --finalize"
 )
