@@ -23,13 +23,27 @@ func (a *accessHead) Named(number string) string {
 	return number
 }
 
+// Label names the account in headings and confirmations.
+func (a *accessHead) Label() string { return accountLabel(a.Name, a.Number) }
+
+func accountLabel(name, number string) string {
+	if name == "" {
+		return number
+	}
+	return name + " (" + number + ")"
+}
+
 func (a *accessHead) flag() string { return " --account " + a.Number }
 
 func (v *pageRequest) accessHead() (*accessHead, error) {
 	all, err := adminapi.ListAccounts.Call(v.r.Context(), v.admin(), nil)
-	wanted := cmp.Or(v.formValue("account"), v.Account)
+	signedIn := v.Account
+	if v.stamp.ID != "" { // a form acts on the account that its page has named, even after a sign-in in another tab
+		signedIn = v.stamp.Account
+	}
+	wanted := cmp.Or(v.formValue("account"), signedIn, api.FirstAccount)
 	for _, a := range all.Accounts {
-		if a.Number == wanted || wanted == "" {
+		if a.Number == wanted {
 			return &accessHead{a, all.Accounts}, nil
 		}
 	}
@@ -59,6 +73,7 @@ func (v *pageRequest) changeAccount(a *accessHead) error {
 	change := &adminapi.AccountChange{Do: v.formValue("do"), Account: v.formValue("number")}
 	name := a.Named(change.Account)
 	c := v.deletion(name, v.t("account.deleteAbout"), "cmq account "+change.Do+" "+shellQuote(name))
+	c.subjectless = true // the title names the account, which need not be a
 	switch change.Do {
 	case "create":
 		change.Account = v.formValue("name")

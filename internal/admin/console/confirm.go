@@ -25,6 +25,10 @@ type confirmation struct {
 	// not run for the confirming request, because the action checks itself. It may be nil.
 	Check func() string
 
+	// Subject names the queue, topic, subscription or account of the page. confirmed sets it.
+	Subject     string
+	subjectless bool // the action is about something that does not belong to the subject of the page
+
 	objects []string // see actsOn
 	losses  []string // see destroys
 	count   *int64   // see selects
@@ -58,6 +62,9 @@ func (v *pageRequest) confirmed(c *confirmation) bool {
 	if c.Why == "" && c.Check != nil {
 		c.Why = c.Check()
 	}
+	if !c.subjectless {
+		c.Subject = v.subjectText()
+	}
 	v.recordReview(c)
 	c.Fields = maps.Clone(v.r.PostForm)
 	delete(c.Fields, "confirm")
@@ -65,6 +72,24 @@ func (v *pageRequest) confirmed(c *confirmation) bool {
 	v.Commands = []string{c.Command}
 	_ = v.renderPage("confirm", c.Title, c) // never fails
 	return false
+}
+
+// subjectText names the object in the URL, or returns "" if the page has none.
+func (v *pageRequest) subjectText() string {
+	switch head := v.Head.(type) {
+	case *queueHead:
+		return v.t("confirm.queue", head.Name)
+	case *topicHead:
+		if head.Sub.Subscription != nil && !head.IsWindow() {
+			return v.t("confirm.subscription", head.subscriptionTitle())
+		}
+		return v.t("confirm.topic", head.Name)
+	case *accessHead:
+		return v.t("confirm.account", head.Label())
+	case *adminapi.Layout:
+		return v.t("confirm.account", accountLabel(head.AccountName, head.Account))
+	}
+	return ""
 }
 
 // deletion returns the confirmation for deleting the object with the given name.

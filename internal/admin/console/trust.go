@@ -49,6 +49,12 @@ func (v *pageRequest) changeTrustRule(a *accessHead) error {
 	if v.isSessionKey(id) {
 		c.Says = append(c.Says, v.t("trust.own"))
 	}
+	c.Check = func() string {
+		all, _ := adminapi.ListTrustRules.Call(v.r.Context(), v.admin(), nil) // the action reports an error
+		isOperatorRule := func(r adminapi.TrustRule) bool { return r.ID == id && r.Operator }
+		c.subjectless = slices.ContainsFunc(all.Rules, isOperatorRule)
+		return ""
+	}
 	if do != "enable" && !v.confirmed(c) {
 		return nil
 	}

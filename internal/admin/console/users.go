@@ -121,7 +121,9 @@ func (v *pageRequest) reviewKey(c *confirmation, id string) string {
 		isCurrent := k.Expires.IsZero() || k.Expires.After(v.config.Clock.Now())
 		return k.Operator && k.Enabled && isCurrent && k.ID != id
 	}
-	switch key := visible.Keys[i]; {
+	key := visible.Keys[i]
+	c.subjectless = key.Operator
+	switch {
 	case !key.Operator:
 		c.Says = append(c.Says, v.t("key.ofUser", cmp.Or(key.User, "root")))
 	case slices.ContainsFunc(visible.Keys, isOtherOperatorKey):

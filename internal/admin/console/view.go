@@ -59,6 +59,7 @@ func templateFuncs(w *catalog, c clock.Clock) template.FuncMap {
 		"term": w.term, "target": w.auditTarget,
 		"presets": api.SplitPresets, "label": subscriptionLabel, "page": pagePath,
 		"withoutSuffix": strings.TrimSuffix,
+		"account":       accountLabel,
 		"link":          link, "dict": dict, "list": func(values ...any) []any { return values },
 	}
 }
