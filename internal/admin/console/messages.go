@@ -25,12 +25,19 @@ type peekedMessage struct {
 	// SourceID is the value of the parameter "from" that distinguishes a dead letter from others with the same id. It is empty for other
 	// messages, and while the cluster's level does not have that filter.
 	SourceID string
+	// LastReceive means that the message is in flight, and becomes a dead letter unless it is deleted.
+	LastReceive bool
 
 	salt api.IDSalt
 }
 
 func (v *pageRequest) newPeekedMessage(m api.Message, state api.PeekedMessage, queue string) peekedMessage {
-	return peekedMessage{Message: m, PeekedMessage: state, Queue: queue, salt: v.config.Backend.IDSalts().Of(m.ID)}
+	p := peekedMessage{Message: m, PeekedMessage: state, Queue: queue, salt: v.config.Backend.IDSalts().Of(m.ID)}
+	isHeld := m.Handle != 0 || (state.State == api.StateLocked && !state.Retrying)
+	if q, ok := v.Head.(*queueHead); ok && q.Name == queue && isHeld {
+		p.LastReceive = q.isLastReceive(m.DequeueCount)
+	}
+	return p
 }
 
 // Path returns the path of the message's page.
