@@ -4,7 +4,9 @@ package console_test
 
 import (
 	"net/http"
+	"regexp"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -48,4 +50,13 @@ func TestFormKeepsItsAccountAfterASignInInAnotherTab(t *testing.T) {
 	s.pressAccepted(f)
 	require.Contains(t, s.pageWithStatus(http.StatusOK, "access?account=1"), "newcomer")
 	require.NotContains(t, s.page("access?account="+number), "newcomer")
+}
+
+func TestOperatorKeyThatIsUsedOnlyInTheConsoleHasALastUse(t *testing.T) {
+	t.Parallel()
+	s := open(t)
+	operator := s.newKey(`,"operator":true`)
+	s.signIn(operator)
+	lastUse := regexp.MustCompile(`<code>` + operator.ID + `</code>.*\n.*</time></td>\n`)
+	require.Eventually(t, func() bool { return lastUse.MatchString(s.page("access")) }, waitTimeout, time.Second/10)
 }

@@ -37,7 +37,7 @@ func (s *Server) ServeAccounts(w http.ResponseWriter, r *http.Request) {
 	s.dispatch(candidates, w, r.WithContext(context.WithValue(r.Context(), clientAddressKey{}, true)))
 }
 
-// Used lists the keys of accounts that have signed a request since the last call.
+// Used lists the keys of accounts and operators that have signed a request since the last call.
 func (s *Server) Used() []string {
 	a := &s.auth.accounts
 	a.mu.Lock()

@@ -146,8 +146,7 @@ func (a *authenticator) verifyOperatorSignature(r *http.Request, s *adminapi.Sig
 		return errBadSignature
 	case key.Owner != api.Operators:
 		return errNotOperatorKey
-	case key.IsTemporary(): // cmq trust list shows the last use of its rule
-		a.accounts.markUsed(key.ID)
 	}
+	a.accounts.markUsed(key.ID)
 	return nil
 }
