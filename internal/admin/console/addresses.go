@@ -2,11 +2,14 @@ package console
 
 import (
 	"cmp"
+	"net/url"
+	"path"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/delivery/notification"
+	"github.com/opencmq/cmq/internal/frontend"
 )
 
 // AWSAddress returns the endpoint for AWS clients.
@@ -37,15 +40,37 @@ func (v *pageRequest) SubscriptionARN(topic string, s *api.Subscription) string 
 	return cmp.Or(s.SNS.TopicARN, v.ARN("sns", topic)) + ":" + cmp.Or(s.SNS.UUID, notification.PublicUUID(s))
 }
 
-// resolve looks up a queue URL or an ARN. kind is "queue" or "topic" if it must be one of these.
+// parsePostURL is the reverse of PostURL. Such a URL has no account.
+func parsePostURL(text string) (a api.Address, ok bool) {
+	u, err := url.Parse(text)
+	if err != nil {
+		return a, false
+	}
+	rest, found := strings.CutSuffix(u.Path, frontend.MessagesPath)
+	switch parent, name := path.Split(rest); {
+	case found && strings.HasSuffix(parent, frontend.QueuesPath):
+		return api.Address{Queue: name}, api.ValidQueueName(name)
+	case found && strings.HasSuffix(parent, frontend.TopicsPath):
+		return api.Address{Topic: name}, api.ValidTopicName(name)
+	}
+	return a, false
+}
+
+// resolve looks up a queue URL, a POST URL or an ARN. kind is "queue" or "topic" if it must be one of these.
 func (v *pageRequest) resolve(address, kind string) (adminapi.ResolvedAddress, error) {
-	switch a, ok := api.ParseAddress(address); {
+	a, ok := parsePostURL(address)
+	if !ok {
+		a, ok = api.ParseAddress(address)
+	}
+	switch {
 	case !ok:
 		return adminapi.ResolvedAddress{}, v.localizedError("bad.address", oneLine(address, 120))
 	case kind == "queue" && a.Queue == "":
 		return adminapi.ResolvedAddress{}, v.localizedError("bad.notQueue", oneLine(address, 120))
 	case kind == "topic" && (a.Topic == "" || a.SubscriptionUUID != ""):
 		return adminapi.ResolvedAddress{}, v.localizedError("bad.notTopic", oneLine(address, 120))
+	case a.Account == "":
+		return adminapi.ResolvedAddress{Queue: a.Queue, Topic: a.Topic}, nil
 	}
 	key := cmp.Or(v.accountKey, v.operator)
 	if v.operator != nil && (v.Menu == "cluster" || v.Menu == "sites" || v.Menu == "access" || v.Menu == "audit") { // about any account

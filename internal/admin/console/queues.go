@@ -29,6 +29,7 @@ type queueList struct {
 	Search, Sort string
 	Columns      []string
 	Sparklines   map[string]string // SVG paths, by queue name
+	Topics       *topicLinks       // that match Search; may be nil
 }
 
 // MessagesOf returns the URL of the list of a queue's messages that are in a state. It returns "" if q is nil, as in a row of totals,
@@ -77,11 +78,15 @@ func (v *pageRequest) queues() (err error) {
 		data.Queues, data.Paging = paged(v, data.Queues)
 	}
 	data.Sparklines = v.sparklines(data.Queues)
+	if data.Search != "" {
+		data.Topics = v.findTopics(data.Search)
+	}
 	v.Commands, v.Curl = []string{"cmq queue list" + formatFlags("sort", data.Sort, "search", data.Search)}, v.curl(frontend.ListQueueLoad)
 	return v.renderPage("queues", v.t("menu.queues"), data)
 }
 
-// find redirects from the search box in the menu to a message, a queue, or what a URL or an ARN names. A number is a message ID.
+// find redirects from the search box in the menu to a message, or to what a name, a URL or an ARN stands for. A number
+// is a message ID. Any other text, and a name of both a queue and a topic, leads to the lists.
 func (v *pageRequest) find() error {
 	text := v.formValue("q")
 	if api.LooksLikeAddress(text) {
@@ -92,12 +97,38 @@ func (v *pageRequest) find() error {
 	}
 	if _, ok := parseID(text); ok {
 		v.redirect(string(link("trace", "id", text)))
-	} else if q, err := v.queueNamed(text); err == nil && (!q.Hidden || v.hiddenQueuePage(text) != "") {
-		v.redirect("queue/" + q.Name)
+	} else if pages := v.pagesNamed(text); len(pages) == 1 {
+		v.redirect(pages[0])
 	} else {
 		v.redirect(string(link("queues", "search", text)))
 	}
 	return nil
+}
+
+// pagesNamed returns the paths of the queue, the topic or the TOPIC/SUBSCRIPTION with this name that the user can open.
+func (v *pageRequest) pagesNamed(name string) (pages []string) {
+	if q, err := v.queueNamed(name); err == nil && !q.Hidden {
+		pages = append(pages, "queue/"+q.Name)
+	}
+	topic, subscription, both := strings.Cut(name, "/")
+	if api.ValidTopicName(topic) && v.Denied("GetTopicAttributes", topic) == "" {
+		t, err := v.topicNamed(topic)
+		if err == nil && !both {
+			pages = append(pages, "topic/"+t.Name)
+		} else if err == nil && api.ValidName(subscription) {
+			pages = append(pages, pagePath(t.Name+"/"+subscription)) // that page says if it does not exist
+		}
+	}
+	// A user who may only send cannot know whether the name exists.
+	switch {
+	case len(pages) > 0:
+	case api.ValidQueueName(name) && v.Denied("GetQueueAttributes", name) != "" && v.hiddenQueuePage(name) != "":
+		return []string{"queue/" + name}
+	case !api.ValidTopicName(name):
+	case v.Denied("GetTopicAttributes", name) != "" && v.Denied("PublishMessage", name) == "":
+		return []string{"topic/" + name}
+	}
+	return pages
 }
 
 func (v *pageRequest) findAddress(address string) error {

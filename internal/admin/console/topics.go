@@ -43,6 +43,29 @@ func (v *pageRequest) topics() error {
 	})
 }
 
+// topicLinks has the first topics of a search, for a page that is about queues.
+type topicLinks struct {
+	Search string
+	Topics []*api.Topic
+	Total  int
+}
+
+// findTopics returns nil if the user sees no topic with the text in its name, or if the list is unavailable.
+func (v *pageRequest) findTopics(search string) *topicLinks {
+	if v.Denied("ListTopic", "") != "" {
+		return nil
+	}
+	found := &topicLinks{Search: search}
+	err := v.authorizedCall(frontend.ListTopic, "", func(ctx context.Context, all frontend.Target) (err error) {
+		found.Total, found.Topics, err = v.config.Backend.ListTopicsWithShared(ctx, all, search, 0, maxOverviewRows)
+		return err
+	})
+	if err != nil || found.Total == 0 {
+		return nil
+	}
+	return found
+}
+
 func (v *pageRequest) createTopic() error {
 	name, filter := v.formValue("name"), api.FilterTags
 	if v.formValue("filter") == "keys" {
@@ -76,8 +99,10 @@ type topicHead struct {
 // ByKeys reports whether the topic chooses subscriptions by routing keys.
 func (t *topicHead) ByKeys() bool { return t.Filter == api.FilterKeys }
 
-func (v *pageRequest) topicHead() (*topicHead, error) {
-	name, t := v.r.PathValue("name"), &topicHead{}
+func (v *pageRequest) topicHead() (*topicHead, error) { return v.topicNamed(v.r.PathValue("name")) }
+
+func (v *pageRequest) topicNamed(name string) (*topicHead, error) {
+	t := &topicHead{}
 	if !api.ValidTopicName(name) {
 		return nil, api.ErrTopicNotExist
 	}
