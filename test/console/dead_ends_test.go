@@ -37,6 +37,8 @@ func TestOperatorSeesWhichNodesAreDownWithoutAMajority(t *testing.T) {
 	stranger := *s
 	stranger.browser = s.newBrowser()
 
+	send := s.form("queue/orders/send", "Send message", "body", "hello")
+
 	s.cluster.Stop(3)
 	page := s.awaitText("cluster/node/3", "Node 3 does not respond.")
 	require.Contains(t, page, `href="`+runbook.Base+`node-lost.md"`)
@@ -55,8 +57,12 @@ func TestOperatorSeesWhichNodesAreDownWithoutAMajority(t *testing.T) {
 		require.Contains(t, content, "<td>at least ", path)
 	}
 	status, page := s.post("cluster/node/2", "do", "keep")
-	require.Contains(t, page, "Nothing was sent or changed.")
+	require.Regexp(t, `(?s)Nothing was sent or changed\..*Node 1 cannot reach these nodes: 2, 3`, page)
 	require.Equal(t, http.StatusServiceUnavailable, status)
+	_, page = s.press(send)
+	require.Regexp(t, `(?s)Nothing was sent or changed\..*cannot reach.*queue/orders/send\?draft=`, page)
+	_, page = user.press(send)
+	require.NotContains(t, page, "cannot reach")
 	for name, other := range map[string]*testConsole{"revoked": revoked, "user": user, "stranger": &stranger} {
 		page := other.pageWithStatus(http.StatusServiceUnavailable, "cluster")
 		require.NotContains(t, page, "cannot reach", name)

@@ -91,3 +91,37 @@ func TestClusterWithoutAMajority(t *testing.T) {
 	v.showError(v.finalize())
 	require.Equal(t, http.StatusBadGateway, w.Code, "a proxy would repeat a 503, although the change may have been made")
 }
+
+// staleKeys is a key on a node that can lose contact with the majority.
+type staleKeys struct {
+	*oneKey
+	stale bool
+}
+
+func (k *staleKeys) Loaded() bool { return !k.stale }
+
+func (k *staleKeys) Absent(string) bool { return false }
+
+func TestMajorityIsLostWhileAFormActs(t *testing.T) {
+	key := &api.AccessKey{ID: "id", Secret: "secret", Enabled: true, Owner: api.Operators}
+	keys := &staleKeys{oneKey: (*oneKey)(key)}
+	admin := func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == adminapi.GetState.Path {
+			_, _ = w.Write(api.Payload(adminapi.State{Node: 1, Nodes: []adminapi.Node{{ID: 1}, {ID: 2}, {ID: 3}}}))
+			return
+		}
+		keys.stale = true
+		http.Error(w, "no leader", http.StatusServiceUnavailable)
+	}
+	c := New(Config{
+		Path: "/", Monitor: idleMonitor{}, Keys: keys, LastKnownKeys: keys.oneKey, Admin: http.HandlerFunc(admin),
+		SessionKeys: func() [][]byte { return nil }, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+	})
+	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/cluster/upgrade", nil)
+	r.PostForm = url.Values{"confirm": {""}}
+	name := c.newPageRequest(w, r).cookieName(operatorCookie)
+	r.AddCookie(&http.Cookie{Name: name, Value: c.newSessionCookie(key, time.Now())})
+	c.ServeHTTP(w, r)
+	require.Equal(t, http.StatusBadGateway, w.Code)
+	require.Regexp(t, `(?s)may or may not have taken effect.*o leader.*id="outage".*<table>`, w.Body.String())
+}

@@ -1,6 +1,8 @@
 package console
 
 import (
+	"errors"
+	"html/template"
 	"net/http"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -17,6 +19,7 @@ type outagePage struct {
 	Self   api.NodeID
 	Nodes  []outageRow
 	Silent []api.NodeID
+	Form   template.URL // of the page of the form that was submitted, with its input; may be empty
 }
 
 type outageRow struct {
@@ -28,22 +31,43 @@ type outageRow struct {
 // showNotReady responds in place of every page while the node lacks current keys. The status is always 503, so that a
 // proxy tries another node.
 func (v *pageRequest) showNotReady() {
-	if data := v.outage(); data != nil {
-		v.Commands = []string{"cmq cluster status"}
-		v.render(http.StatusServiceUnavailable, "outage", v.t("outage.title", data.Self), data)
-		return
-	}
-	if !v.Live && !v.isRepetition() {
+	switch {
+	case v.Live:
+	case v.isRepetition():
+		v.Bad = v.t("form.repeated")
+	default:
 		v.Bad = v.t("form.noEffect")
 	}
-	v.showFailure(http.StatusServiceUnavailable, "error.starting", nil)
+	if !v.showOutage(http.StatusServiceUnavailable) {
+		v.showFailure(http.StatusServiceUnavailable, "error.starting", nil)
+	}
 }
 
-// outage returns nil unless an operator has asked for a page, and this node knows the cluster's nodes.
-func (v *pageRequest) outage() *outagePage {
-	if !v.Live {
-		return nil
+// showOutageAfter is showOutage for a form during which the node has lost the majority.
+func (v *pageRequest) showOutageAfter(failure error) bool {
+	refusal, byAdmin := errors.AsType[*adminapi.Error](failure)
+	if byAdmin && refusal.Status >= http.StatusInternalServerError && v.mayHaveChanged.Load() {
+		v.warn(v.t("form.unknownEffect")) // failureText adds this only to the errors of queues and topics
 	}
+	return v.showOutage(http.StatusBadGateway) // a proxy would repeat a 503
+}
+
+// showOutage renders the table of nodes, and reports whether the user may see it.
+func (v *pageRequest) showOutage(status int) bool {
+	data := v.outage()
+	if data == nil {
+		return false
+	}
+	if form := v.saveDraft(); form != "" {
+		data.Form = link(v.Up + localPath(form))
+	}
+	v.Commands = []string{"cmq cluster status"}
+	v.render(status, "outage", v.t("outage.title", data.Self), data)
+	return true
+}
+
+// outage returns nil unless the request is an operator's, and this node knows the cluster's nodes.
+func (v *pageRequest) outage() *outagePage {
 	key := v.sessionKeyIn(v.config.LastKnownKeys, operatorCookie)
 	if key == nil || key.Owner != api.Operators {
 		return nil

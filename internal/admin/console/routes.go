@@ -183,6 +183,9 @@ func (r *route) run(v *pageRequest) (failure error) {
 	}
 	if failure != nil {
 		v.Bad = v.failureText(failure)
+		if !v.Live && v.starting() && v.showOutageAfter(failure) {
+			return failure
+		}
 	}
 	if err := r.show(v); err != nil {
 		if v.Bad == v.errorText(err) {
