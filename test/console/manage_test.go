@@ -308,7 +308,8 @@ func TestTransactionToTrace(t *testing.T) {
 	require.NotContains(t, s.page(path+"?undecided=1"), ids[1])
 	require.Contains(t, s.postRefused(path, "do", "commit"), "Select from 1")
 	s.confirm("", path, "do", "rollback", "id", ids[1])
-	require.Contains(t, s.postRefused(path, "do", "commit", "id", ids[0], "id", ids[1], "confirm", ""), "Committed or rolled back 1 of 2 messages. These failed: "+ids[1])
+	require.Contains(t, s.postRefused(path, "do", "commit", "id", ids[0], "id", ids[1], "confirm", ""),
+		"Committed 1 of 2 messages. These failed: "+ids[1])
 
 	s.confirm("", "queue/pay/settings", "visibilityTimeout", "1h")
 	held := s.postAccepted("queue/pay/receive")

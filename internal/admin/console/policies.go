@@ -50,6 +50,7 @@ const examplePolicy = `{
 func (v *pageRequest) policyForm(a *accessHead) (*form, error) {
 	document := &field{Name: "document", Label: v.t("access.document"), Lines: true, Now: examplePolicy,
 		Hint: v.t("policy.hint")}
+	var users []string
 	if name := v.formValue("policy"); name != "" {
 		list, err := v.policiesOf(a)
 		i := slices.IndexFunc(list, func(p adminapi.Policy) bool { return p.Name == name && !p.Preset })
@@ -57,8 +58,13 @@ func (v *pageRequest) policyForm(a *accessHead) (*form, error) {
 			return nil, cmp.Or(err, v.errNotFound(name))
 		}
 		document.Now = list[i].Document
+		users = list[i].Users
 	}
-	return v.form(group{v.t("access.policy"), []*field{document}}), nil
+	f := v.form(group{v.t("access.policy"), []*field{document}})
+	if len(users) > 0 {
+		f.notices = func() []string { return []string{v.t("policy.affects", strings.Join(users, ", "))} }
+	}
+	return f, nil
 }
 
 func (v *pageRequest) policy(a *accessHead) error {

@@ -69,7 +69,8 @@ func (v *pageRequest) decide(q *queueHead) error {
 		verb, button, says = "commit", "decide.commit", "decide.commitAbout"
 	}
 	c := &confirmation{
-		Title: v.t(button), Button: v.t(button), Says: []string{v.t(says, len(ids))}, Harmless: commit,
+		Title: q.Name + " · " + v.t(button), Button: v.t(button), Harmless: commit,
+		Says:    []string{v.t(says, len(ids)), v.t("decide.messages", strings.Join(ids, ", "))},
 		Command: "cmq queue decide " + q.Name + " " + verb + " " + strings.Join(ids, " "),
 		Why:     v.Denied("ConfirmTransaction", q.Name), Check: func() string { return v.alreadyDecided(q, decisions) },
 	}
@@ -96,7 +97,7 @@ func (v *pageRequest) decide(q *queueHead) error {
 		}
 	}
 	if len(failed) > 0 {
-		return v.localizedError("decide.partly", done, len(ids), strings.Join(failed, "; "))
+		return v.localizedError("decidePartly."+verb, done, len(ids), strings.Join(failed, "; "))
 	}
 	return v.redirectDone("access", "queue/"+q.Name+"/transactions")
 }

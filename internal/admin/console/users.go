@@ -100,6 +100,16 @@ func (v *pageRequest) userConfirmation(a *accessHead, change *adminapi.UserChang
 	if u.Keys > 0 {
 		c.destroys(loss{"keys", v.t("user.keys", u.Keys)})
 	}
+	rules, err := adminapi.ListTrustRules.Call(v.r.Context(), v.admin(), nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range rules.Rules {
+		if r.UserNumber == u.Number {
+			trusted := cmp.Or(r.Issuer, r.FromUser, r.FromAccount)
+			c.destroys(loss{"trust:" + r.ID, v.t("userRule."+change.Do, r.ID, trusted)})
+		}
+	}
 	if u.Number == v.User {
 		c.Says = append(c.Says, v.t("user.own"))
 	}
