@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/route"
 )
 
 // newConsole creates the web console, or returns nil if it is disabled.
@@ -27,6 +28,7 @@ func (n *Node) newConsole(backend *frontend.Backend) http.Handler {
 		LastKnownKeys: n.keys,
 		MaxWide:       n.opt.maxWide(),
 		CheckChange:   func(c meta.Command) *api.Error { return n.meta.Table().Check(c) },
+		CheckKeys:     route.CheckFIFOKeys,
 		Metadata:      func() *meta.Table { return n.meta.Table() },
 
 		PublicURL: n.opt.PublicURL, AWSNumber: func(account string) string { return n.awsServer.AWSNumber(account) },

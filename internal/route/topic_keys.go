@@ -37,7 +37,7 @@ func (r *Router) prepareForTopic(t *api.Topic, by api.Caller, publish *api.Publi
 	copy(prepared.Attributes, publish.Attributes)
 	for i, body := range publish.Bodies {
 		keys := prepared.Attributes[i].Keys()
-		if err := checkFIFOKeys(t, keys); err != nil {
+		if err := CheckFIFOKeys(t, keys); err != nil {
 			return nil, err
 		}
 		if keys.DedupID == "" && t.Groups.DedupByContent {
@@ -74,8 +74,8 @@ func homeAccount(table Table, by api.CallerInfo) string {
 	return user
 }
 
-// checkFIFOKeys refuses the keys of a message if the topic is FIFO and does not support them.
-func checkFIFOKeys(t *api.Topic, keys api.MessageKeys) error {
+// CheckFIFOKeys refuses the keys of a message if the topic is FIFO and does not support them.
+func CheckFIFOKeys(t *api.Topic, keys api.MessageKeys) error {
 	switch {
 	case !t.Groups.FIFO:
 	case keys.GroupID == "":

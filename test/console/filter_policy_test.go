@@ -30,8 +30,11 @@ func TestFilterPolicies(t *testing.T) {
 	require.Contains(t, s.page("topic/orders/test-policy?subscription=large"), "101")
 
 	const matching = `<span class="is ready">large</span>`
-	require.Contains(t, s.postAccepted("topic/orders/publish", "do", "preview", "body", `{"order": {"price": 101}}`), matching)
-	require.NotContains(t, s.postAccepted("topic/orders/publish", "do", "preview", "body", `{"order": {"price": 7}}`), matching)
+	preview := func(body string) string {
+		return s.postAccepted("topic/orders/publish", "do", "preview", "group", "g", "body", body)
+	}
+	require.Contains(t, preview(`{"order": {"price": 101}}`), matching)
+	require.NotContains(t, preview(`{"order": {"price": 7}}`), matching)
 
 	test := func(body string) string {
 		_, page := s.post("topic/orders/test-policy", "filterPolicy", policy, "was.filterPolicy", policy, "filterPolicyScope", "MessageBody", "body", body)

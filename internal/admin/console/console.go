@@ -57,8 +57,9 @@ type Config struct {
 	Protocols []api.Protocol         // the protocols that subscriptions may use
 	Endpoint  func(url string) error // returns an error for a URL to which the node never delivers messages
 
-	CheckChange func(meta.Command) *api.Error // see meta.Table.Check; it checks no permissions
-	Metadata    func() *meta.Table            // this node's copy; the caller must check permissions
+	CheckChange func(meta.Command) *api.Error           // see meta.Table.Check; it checks no permissions
+	CheckKeys   func(*api.Topic, api.MessageKeys) error // returns the error with which a publish would refuse the keys
+	Metadata    func() *meta.Table                      // this node's copy; the caller must check permissions
 
 	PublicURL string                      // see awscall.Config.PublicURL; may be empty
 	AWSNumber func(account string) string // returns the 12 digits of an account in URLs and ARNs

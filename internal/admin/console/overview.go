@@ -14,6 +14,7 @@ type overview struct {
 	*api.LoadList
 	Busy, Waiting []*api.QueueLoad
 	Charts        *charts
+	Topics        *topicLinks // only if the user sees no queue; may be nil
 
 	Nodes   *nodeList              // for operators
 	Changes []adminapi.AuditRecord // for operators and account administrators
@@ -43,6 +44,9 @@ func (v *pageRequest) overview() (err error) {
 	api.SortLoads(data.Waiting, "oldest")
 	data.Busy, data.Waiting = firstOf(data.Busy, maxOverviewRows), firstOf(data.Waiting, maxOverviewRows)
 	// The following sections are omitted if their data is unavailable. Their own pages show the error.
+	if data.Total == 0 {
+		data.Topics = v.findTopics("")
+	}
 	if v.operator != nil {
 		data.Nodes, _ = v.fetchNodes(nil)
 	}

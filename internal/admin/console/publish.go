@@ -16,7 +16,7 @@ type publishPage struct {
 	ID          api.MsgID // of the message that was just published
 	Duplicate   bool      // nothing was published, and ID is that of the earlier message
 	Previewed   bool
-	Match, Miss []*api.Subscription
+	Match, Miss []subscriptionRow
 }
 
 func (v *pageRequest) publishPage(t *topicHead) error {
@@ -73,6 +73,9 @@ func (v *pageRequest) preview(t *topicHead, p *api.Publication, headers api.Pack
 	if t.ByKeys() && p.RoutingKey == "" {
 		return api.ErrRoutingKey
 	}
+	if err := v.config.CheckKeys(t.Topic, headers.Keys()); err != nil {
+		return err
+	}
 	list, err := v.subscriptions(t)
 	if err != nil {
 		return err
@@ -82,9 +85,9 @@ func (v *pageRequest) preview(t *topicHead, p *api.Publication, headers api.Pack
 	data := &publishPage{Previewed: true}
 	for _, s := range list {
 		if topic.NewFilter(s.Subscriber(t.Topic)).Accepts(p, m) {
-			data.Match = append(data.Match, s)
+			data.Match = append(data.Match, subscriptionRow{Subscription: s})
 		} else {
-			data.Miss = append(data.Miss, s)
+			data.Miss = append(data.Miss, subscriptionRow{Subscription: s})
 		}
 	}
 	if refusal := budget.Err(); refusal != nil {

@@ -90,7 +90,14 @@ func (v *pageRequest) subscriptionForm(t *topicHead, s *api.Subscription) *form 
 	if s.ID == 0 || (s.Protocol == api.ProtocolQueue && !s.Format.OfSNS()) {
 		delivery = append(delivery, fields(*table.Find("queueDelay"))...)
 	}
-	if s.Protocol != api.ProtocolQueue {
+	if s.ID == 0 && t.Groups.FIFO { // it delivers only to queues
+		format := v.formatField(s)
+		forPushes := []api.Format{api.FormatJSON, api.FormatCloudEvents, api.FormatSCF}
+		format.Options = slices.DeleteFunc(format.Options, func(o option) bool {
+			return slices.Contains(forPushes, api.Format(o.Value))
+		})
+		delivery = append(delivery, format)
+	} else if s.Protocol != api.ProtocolQueue {
 		strategy := fields(*table.Find("notifyStrategy"))[0]
 		strategy.Options = []option{{string(api.ExponentialRetry), v.t("subscription.exponential")}, {string(api.BackoffRetry), v.t("subscription.backoff")}}
 		push := slices.DeleteFunc(table.In(api.DeliverySection), func(row api.Setting) bool { return row.Name == "deadLetterQueueName" || row.Name == "paused" })
@@ -209,6 +216,9 @@ func (v *pageRequest) newSubscriptionForm(t *topicHead) *form {
 func (v *pageRequest) subscribePage(t *topicHead) error {
 	v.Commands = []string{"cmq subscription create " + t.Name + " NAME --queue QUEUE"}
 	data := &subscriptionPage{Settings: v.newSubscriptionForm(t), Protocols: v.config.Protocols}
+	if t.Groups.FIFO {
+		data.Protocols = []api.Protocol{api.ProtocolQueue}
+	}
 	data.NewFormat = data.Settings.detach("notifyContentFormat")
 	data.NewFormat.Hint = v.t("subscription.formatHint")
 	return v.renderPage("subscribe", t.Name, data)

@@ -50,6 +50,15 @@ func (v *pageRequest) Unlisted(kind string) *unlisted {
 	return u
 }
 
+// SeesAll reports whether an empty list of queues or topics means that the account has none.
+func (v *pageRequest) SeesAll(kind string) bool {
+	view := "GetQueueAttributes"
+	if kind == "topic" {
+		view = "GetTopicAttributes"
+	}
+	return v.Root || (v.isAdministrator(v.User) && v.Denied(view, "*") == "")
+}
+
 // CannotCreate returns why the user may create no queue or topic under any name, or "" if a grant may allow some name.
 func (v *pageRequest) CannotCreate(kind string) string {
 	action := "CreateQueue"
