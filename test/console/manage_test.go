@@ -16,7 +16,6 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/api/sentence"
 )
 
 // TestQueueLifecycle creates, uses and deletes a queue, with typical input mistakes along the way.
@@ -45,7 +44,7 @@ func TestQueueLifecycle(t *testing.T) {
 	require.Contains(t, page, "Queue created.")
 	status, page := s.post("new-queue", "name", "orders")
 	require.Equal(t, 409, status)
-	require.Contains(t, page, sentence.In(api.ErrQueueExists.Text))
+	require.Contains(t, page, ">The queue already exists")
 
 	page = s.confirm("", "queue/orders/settings", "visibilityTimeout", "3m", "deadLetter", "")
 	require.Contains(t, page, "Settings saved.")

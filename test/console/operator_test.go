@@ -15,8 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/api/sentence"
 )
 
 // TestPagesForOperators checks that these pages require an operator's key, even from a user with all permissions in an account, and
@@ -160,7 +158,7 @@ func TestTopicLifecycle(t *testing.T) {
 	require.Contains(t, page, "The queue exists. No test message")
 	status, page = s.post("topic/orders/delete", "confirm", "orders")
 	require.Equal(t, 409, status)
-	require.Contains(t, page, sentence.In(api.ErrTopicInUse.Text))
+	require.Contains(t, page, ">The topic cannot be deleted while it has subscriptions")
 	page = s.confirm("", "topic/orders", "do", "unsubscribe", "subscription", "to-paid")
 	require.Contains(t, page, "This topic has no subscriptions yet.")
 	_, page = s.post("topic/orders/delete", "confirm", "orders")

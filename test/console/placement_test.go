@@ -30,7 +30,7 @@ func TestSplitAndMove(t *testing.T) {
 	const at = "cluster/queue/orders"
 	s.awaitText(at, `<td class="num">1</td>`)
 	require.Contains(t, s.postRefused(at, "do", "move", "to", "1"), "is already on the selected replica sets")
-	require.Contains(t, s.postRefused(at, "do", "move", "to", "9"), "there is no set 9")
+	require.Contains(t, s.postRefused(at, "do", "move", "to", "9"), "There is no set 9")
 	require.Contains(t, s.postAccepted(at, "do", "move", "to", "2"), "Shard 0 on replica set 1 is sealed: it accepts no new messages, and is removed when consumers have emptied it. Messages: 1.")
 	require.Contains(t, s.postAccepted(at, "do", "split"), `name="to" value="1,`)
 	require.Contains(t, s.page("cluster/moves"), "There have been no moves")

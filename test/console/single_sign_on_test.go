@@ -218,7 +218,7 @@ func TestSingleSignOn(t *testing.T) {
 		require.NotContains(t, page, "groups=ops")
 		add := []string{"do", "trust tokens", "issuer", "k8s", "audience", "cmq"}
 		require.Contains(t, s.postRefused("access/trust", append(add, "user", "/operator", "claims", "sub=me")...), "operator")
-		require.Contains(t, s.postRefused("access/trust", append(add, "user", "reader", "claims", "sub=*")...), "any subject")
+		require.Contains(t, s.postRefused("access/trust", append(add, "user", "reader", "claims", "sub=*")...), "Any subject")
 		open := append(add, "user", "reader", "claims", "team=a", "allowOpen", "1")
 		require.Contains(t, s.postAccepted("access/trust", open...), ">open rule<")
 		require.Contains(t, s.postRefused("access/trust", append(add, "user", "reader", "claims", "sub=a\r\nsub=b")...), "each claim once")

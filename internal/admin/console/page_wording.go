@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -110,4 +111,23 @@ func (v *pageRequest) remedy(err error) string {
 		return v.t(key)
 	}
 	return ""
+}
+
+// lowerCaseWord matches the first word of a sentence, but no identifier such as maxInFlight or "orders:".
+var lowerCaseWord = regexp.MustCompile(`^([a-z]+)(?:'s|,)? `)
+
+// Sentence begins an English error with a capital letter, unless it begins with a command or a name from the request.
+func (v *pageRequest) Sentence(text string) string {
+	m := lowerCaseWord.FindStringSubmatch(text)
+	if m == nil || !v.catalog.isEnglish() {
+		return text
+	}
+	names := []string{"cmq", v.r.PathValue("name"), v.r.PathValue("subscription")}
+	for _, field := range []string{"name", "user", "policy", "queue", "topic", "subscription", "target", "endpoint"} {
+		names = append(names, v.r.Form[field]...)
+	}
+	if slices.Contains(names, m[1]) {
+		return text
+	}
+	return strings.ToUpper(text[:1]) + text[1:]
 }
