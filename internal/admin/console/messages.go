@@ -45,6 +45,9 @@ func (s peekedMessage) Path() string {
 	return fmt.Sprintf("%s/message/%d", pagePath(s.Queue), uint64(s.ID))
 }
 
+// InWindow reports whether the message is in a topic's rewind window, where it has no state and no receives.
+func (s peekedMessage) InWindow() bool { return strings.HasSuffix(s.Queue, "/"+frontend.HistoryName) }
+
 // Position returns the message's position in the form used in URLs.
 func (s peekedMessage) Position() string { return positionText(&s.At) }
 
