@@ -162,6 +162,13 @@ func (v *view) size() (int64, error) {
 	return max(size-v.offset(), 0), err
 }
 
+// ID implements vfs.File. It waits while Rewrite moves the handle to a copy of the file, which has another ID.
+func (h *handle) ID() (vfs.FileID, error) {
+	h.file.mu.Lock()
+	defer h.file.mu.Unlock()
+	return h.view.Load().raw.ID()
+}
+
 // Encryption implements vfs.File.
 func (h *handle) Encryption() vfs.Encryption {
 	v := h.view.Load()

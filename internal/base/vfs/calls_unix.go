@@ -19,6 +19,13 @@ func links(info os.FileInfo) uint64 {
 	return 1
 }
 
+func fileID(info os.FileInfo) FileID {
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		return FileID{device: uint64(st.Dev), inode: uint64(st.Ino)}
+	}
+	return FileID{}
+}
+
 func (osFS) Lock(name string) (io.Closer, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {

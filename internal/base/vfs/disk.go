@@ -52,7 +52,7 @@ const (
 	OpOpen OpKind = iota + 1
 	OpCreate
 	OpRead
-	OpStat // Stat, ReadDir and Size
+	OpStat // Stat, ReadDir, Size and ID
 	OpWrite
 	OpResize
 	OpSync
@@ -396,7 +396,7 @@ func (m *mount) Stat(name string) (Info, error) {
 	if n == nil {
 		return Info{}, fail("stat", name, fs.ErrNotExist)
 	}
-	return Info{Size: n.live.size, Dir: n.dir != nil, Links: 1, Modified: n.modified}, nil
+	return Info{Size: n.live.size, Dir: n.dir != nil, Links: 1, Modified: n.modified, ID: FileID{simulated: n}}, nil
 }
 
 func (m *mount) SyncDir(dir string) error {

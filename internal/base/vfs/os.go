@@ -48,7 +48,9 @@ func (osFS) Stat(name string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	return Info{Size: info.Size(), Dir: info.IsDir(), Links: links(info), Modified: info.ModTime().UnixNano()}, nil
+	return Info{
+		Size: info.Size(), Dir: info.IsDir(), Links: links(info), Modified: info.ModTime().UnixNano(), ID: fileID(info),
+	}, nil
 }
 
 func (osFS) SyncDir(dir string) error {

@@ -190,7 +190,9 @@ func (s *Overlay) Stat(name string) (Info, error) {
 	case dir:
 		return Info{Dir: true, Links: 1}, nil
 	}
-	return s.base.Stat(name)
+	info, err := s.base.Stat(name)
+	info.ID = FileID{}
+	return info, err
 }
 
 // SyncDir implements FS; there is nothing to make durable.

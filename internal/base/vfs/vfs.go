@@ -65,6 +65,7 @@ type Info struct {
 	Links uint64
 	// Modified changes when another program writes or replaces the file. Only its equality has a meaning.
 	Modified int64
+	ID       FileID
 }
 
 // File is an open file. Reads may run concurrently with writes. A concurrent Close makes a read fail with os.ErrClosed.
@@ -87,6 +88,7 @@ type File interface {
 	// makes a file shorter.
 	Preallocate(size int64) error
 	Size() (int64, error)
+	ID() (FileID, error)
 	Encryption() Encryption
 	Close() error
 }

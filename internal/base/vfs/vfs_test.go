@@ -64,7 +64,7 @@ func conform(t *testing.T, fsys FS, root string) {
 	}
 	info, err := fsys.Stat(name)
 	must(t, err)
-	if info != (Info{Size: 3, Links: 1, Modified: info.Modified}) {
+	if info != (Info{Size: 3, Links: 1, Modified: info.Modified, ID: info.ID}) {
 		t.Fatalf("info %+v", info)
 	}
 	wantErr(t, fsys.Remove(dir), syscall.ENOTEMPTY)
@@ -105,6 +105,26 @@ func wantErr(t *testing.T, err, want error) {
 	t.Helper()
 	if !errors.Is(err, want) {
 		t.Fatalf("error %v, want %v", err, want)
+	}
+}
+
+func TestFileIsUnlinkedOnceItIsReplacedOrDeleted(t *testing.T) {
+	for dir, fsys := range map[string]FS{t.TempDir(): OS(), "/": newDisk(1).Mount()} {
+		name := filepath.Join(dir, "file")
+		must(t, WriteFile(fsys, name, []byte("same")))
+		f, err := fsys.OpenFile(name, os.O_RDWR, 0)
+		must(t, err)
+		expect := func(when string, want bool) {
+			if got, err := IsUnlinked(fsys, name, f); got != want || err != nil {
+				t.Errorf("%s, %s: %v, %v", name, when, got, err)
+			}
+		}
+		expect("at first", false)
+		must(t, WriteFile(fsys, name, []byte("same")))
+		expect("replaced", true)
+		must(t, fsys.Remove(name))
+		expect("deleted", true)
+		must(t, f.Close())
 	}
 }
 
