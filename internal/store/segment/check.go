@@ -3,6 +3,7 @@ package segment
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,17 +12,23 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 )
 
-// Another program may delete a file of the log, cut it short, or replace it with an older copy. Appends still succeed,
+// Another program may delete a file of the log, cut it short, or replace it with a copy. Appends still succeed,
 // so the checks in this file look at the files by their names. Unlike Verify, they read only a few places.
 
 // recheckBytes limits how much of the log's new data one CheckFiles reads.
 const recheckBytes = 4 << 20
 
-// checkedEnd is where the log ended at the latest CheckFiles that found nothing. The zero value is the log's start.
-type checkedEnd struct {
-	mu     sync.Mutex // held during CheckFiles
+const whyUnlinked = "the file was deleted or replaced"
+
+// checkState is what CheckFiles keeps between calls.
+type checkState struct {
+	mu sync.Mutex // held during CheckFiles
+
+	// Where the log ended at the latest call that found nothing. Zero is the log's start.
 	number uint64
 	end    int64
+
+	damaged map[uint64]string // by number: why the latest call has reported a segment
 }
 
 // CheckFiles calls report for each segment whose file lacks something that was synced. It continues after an I/O error,
@@ -36,7 +43,7 @@ func (l *Log) CheckFiles(report func(number uint64, why string)) (failed error) 
 	first, last := l.Numbers()
 	budget := int64(recheckBytes)
 	var end int64
-	intact := true
+	damaged := map[uint64]string{}
 	for number := first; number <= last; number++ {
 		s := l.outline(number)
 		if s == nil {
@@ -54,12 +61,13 @@ func (l *Log) CheckFiles(report func(number uint64, why string)) (failed error) 
 		budget -= length
 		why, err := l.checkFile(s, from, length)
 		if why != "" {
+			damaged[number] = why
 			report(number, why)
 		}
-		intact = intact && why == "" && err == nil
 		failed = cmp.Or(failed, err)
 	}
-	if intact {
+	c.damaged = damaged
+	if len(damaged) == 0 && failed == nil {
 		c.number = last
 		c.end = end
 	}
@@ -83,8 +91,37 @@ func (l *Log) outline(number uint64) *segment {
 	return p
 }
 
+// isUnlinked reports whether a segment's name no longer leads to the file that the log has open. A segment without a
+// file, or one that has left the log, is not unlinked.
+func (l *Log) isUnlinked(number uint64) (bool, error) {
+	if unlinked, err := l.looksUnlinked(number); !unlinked {
+		return false, err
+	}
+	l.healing.Lock() // a rewrite renames its file before the log uses it
+	defer l.healing.Unlock()
+	return l.looksUnlinked(number)
+}
+
+func (l *Log) looksUnlinked(number uint64) (bool, error) {
+	l.mu.RLock()
+	var s *segment
+	if i := number - l.segs[0].head.number; !l.closed && i < uint64(len(l.segs)) {
+		s = l.segs[i]
+	}
+	l.mu.RUnlock()
+	if s == nil || s.file == nil {
+		return false, nil
+	}
+	unlinked, err := vfs.IsUnlinked(l.fs, s.path, s.file)
+	if errors.Is(err, os.ErrClosed) {
+		return false, nil
+	}
+	return unlinked, err
+}
+
 // checkFile says why a segment's file is no copy of the segment, or returns "". The segment may be rewritten or
-// detached meanwhile, so a difference only causes a Verify, which decides.
+// detached meanwhile, so a difference only causes a Verify, which decides. That reads the whole file, so its finding is
+// kept until the file looks intact again.
 func (l *Log) checkFile(s *segment, from, length int64) (why string, err error) {
 	s.file, err = l.fs.OpenFile(s.path, os.O_RDONLY, 0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -95,8 +132,16 @@ func (l *Log) checkFile(s *segment, from, length int64) (why string, err error) 
 		if l.isShortened(s) {
 			return "the file is too short", nil
 		}
+		if unlinked, err := l.isUnlinked(s.head.number); err != nil {
+			return "", err
+		} else if unlinked {
+			return whyUnlinked, nil
+		}
 		if s.looksIntact(from, length) {
 			return "", nil
+		}
+		if earlier := l.checked.damaged[s.head.number]; earlier != "" {
+			return earlier, nil
 		}
 	}
 	holes, err := l.Verify(s.head.number, func(int) error { return nil })
@@ -182,17 +227,31 @@ func (l *Log) CheckHardState() (why string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if found.torn >= 0 || found.last != s.last || found.mark != s.mark {
+	unlinked, err := vfs.IsUnlinked(l.fs, filepath.Join(l.dir, slotsName), s.file)
+	switch {
+	case found.torn >= 0 || found.last != s.last || found.mark != s.mark:
 		why = "the file differs from the Raft term and vote that were last written"
+	case unlinked:
+		why = whyUnlinked
+	case s.syncName != nil:
+		why = "the file was written again, but its name may not survive a power failure"
 	}
-	return why, found.close()
+	return why, errors.Join(err, found.close())
 }
 
-// RenewHardState replaces the hard state file with the state in memory. Any goroutine may call it.
+// RenewHardState replaces the hard state file with the state in memory. It refuses to replace the file of another
+// replica or of a newer release, which may be the only record of a vote. Any goroutine may call it.
 func (l *Log) RenewHardState() error {
 	s := l.slots
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	found, err := openSlots(l.fs, l.dir, s.id)
+	if errors.As(err, new(*ForeignError)) || errors.As(err, new(*VersionError)) {
+		return fmt.Errorf("%s is not written again until you move the present file away: %w", slotsName, err)
+	}
+	if err == nil {
+		_ = found.close() // it was only read
+	}
 	next := s.last
 	p := encodeSlots(s.id, &next)
 	s.mark.encode(p[markAt:])
@@ -218,5 +277,6 @@ func (l *Log) RenewHardState() error {
 	s.file = f
 	s.last = next
 	s.torn = -1
-	return errors.Join(l.fs.SyncDir(l.dir), old.Close())
+	s.syncName = func() error { return l.fs.SyncDir(l.dir) }
+	return errors.Join(s.ensureName(), old.Close())
 }

@@ -80,6 +80,8 @@ type slots struct {
 	last slot
 	torn int      // the slot that was unreadable at Open, or -1
 	mark syncMark // only the appending goroutine changes it, and holds mu then
+
+	syncName func() error // makes the name of file durable after RenewHardState has failed to; nil if it is durable
 }
 
 func createSlots(fs vfs.FS, dir string, id identity, first slot) error {
@@ -171,6 +173,18 @@ func (s *slots) writeSynced(p []byte, off int64) error {
 	if err := s.file.Sync(); err != nil {
 		return fmt.Errorf("sync %s: %w", slotsName, err)
 	}
+	return s.ensureName()
+}
+
+// ensureName returns an error unless the file's name is durable.
+func (s *slots) ensureName() error {
+	if s.syncName == nil {
+		return nil
+	}
+	if err := s.syncName(); err != nil {
+		return fmt.Errorf("sync the directory of %s: %w", slotsName, err)
+	}
+	s.syncName = nil
 	return nil
 }
 

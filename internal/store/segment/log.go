@@ -160,7 +160,7 @@ type Log struct {
 	read readCache
 
 	healing sync.Mutex // held while a file is replaced
-	checked checkedEnd
+	checked checkState
 }
 
 // Create creates an empty log in dir, which must exist. The first entry will have index firstIndex. prevTerm is the term of the

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/opencmq/cmq/internal/base/vfs"
 )
 
 // spareResult is the result of creating a spare segment.
@@ -123,8 +125,8 @@ func (l *Log) takeSpare(need int64, n int) (*segment, error) {
 	return s, nil
 }
 
-// checkSpare discards the spare if its header has become corrupt or its file was deleted, because entries written to
-// it would be lost. The next spare replaces its file.
+// checkSpare discards the spare if its header has become corrupt or its file was deleted or replaced, because entries
+// written to it would be lost. The next spare replaces its file.
 func (l *Log) checkSpare() error {
 	s := l.spare
 	if s == nil {
@@ -132,8 +134,8 @@ func (l *Log) checkSpare() error {
 	}
 	probe := &segment{path: s.path, file: s.file}
 	err := probe.readHead(s.head.number, l.opt.identity())
-	if _, statErr := l.fs.Stat(s.path); errors.Is(statErr, fs.ErrNotExist) {
-		err = statErr
+	if unlinked, _ := vfs.IsUnlinked(l.fs, s.path, s.file); unlinked { // an error says nothing about the file
+		err = errors.New(whyUnlinked)
 	}
 	if err == nil && probe.head == s.head {
 		return nil

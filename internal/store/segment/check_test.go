@@ -1,0 +1,137 @@
+package segment
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/base/vfs"
+)
+
+const hardStatePath = "log/" + HardStateFile
+
+// replaceWithCopy does what cp -a and mv do.
+func replaceWithCopy(t *testing.T, disk *vfs.Disk, name string) {
+	saved, err := disk.Save(name)
+	require.NoError(t, err)
+	require.NoError(t, disk.Restore(saved, name))
+}
+
+func lostSegments(t *testing.T, l *Log) (numbers []uint64) {
+	require.NoError(t, l.CheckFiles(func(number uint64, _ string) { numbers = append(numbers, number) }))
+	return numbers
+}
+
+func afterPowerCut(t *testing.T, disk *vfs.Disk) *Log {
+	disk.Crash(vfs.LoseAll)
+	l, err := Open(disk.Mount(), "log", testOptions())
+	require.NoError(t, err)
+	return l
+}
+
+func TestIdleSegmentThatIsReplacedWithACopyIsLost(t *testing.T) {
+	disk := newTestDisk(1)
+	l := mustCreate(t, disk.Mount(), testOptions(), 1, 0)
+	want := entries(1, 100, 1, 2)
+	require.NoError(t, l.Append(want[:1], HardState{Term: 1}, true))
+	require.Empty(t, lostSegments(t, l))
+	replaceWithCopy(t, disk, l.active().path)
+	require.Equal(t, []uint64{1}, lostSegments(t, l))
+	require.NoError(t, l.Recreate(1))
+	require.Empty(t, lostSegments(t, l))
+	require.NoError(t, l.Append(want[1:], HardState{Term: 1}, true))
+	wantEntries(t, afterPowerCut(t, disk), want)
+}
+
+func TestSpareThatIsReplacedWithACopyGetsNoEntries(t *testing.T) {
+	disk := newTestDisk(1)
+	l := mustCreate(t, disk.Mount(), testOptions(), 1, 0)
+	want := entries(1, 8000, 1, 2)
+	require.NoError(t, l.Append(want[:1], HardState{Term: 1}, true))
+	replaceWithCopy(t, disk, l.spare.path)
+	require.NoError(t, l.Append(want[1:], HardState{Term: 1}, true))
+	wantEntries(t, afterPowerCut(t, disk), want)
+}
+
+func requireHardStateLost(t *testing.T, l *Log, lost bool) {
+	t.Helper()
+	why, err := l.CheckHardState()
+	require.NoError(t, err)
+	require.Equal(t, lost, why != "", why)
+}
+
+func TestHardStateThatIsReplacedWithACopyIsLost(t *testing.T) {
+	disk := newTestDisk(1)
+	l := mustCreate(t, disk.Mount(), testOptions(), 1, 0)
+	replaceWithCopy(t, disk, hardStatePath)
+	requireHardStateLost(t, l, true)
+	require.NoError(t, l.RenewHardState())
+	requireHardStateLost(t, l, false)
+}
+
+func TestHardStateOfAnotherReplicaOrReleaseIsNotOverwritten(t *testing.T) {
+	for name, change := range map[string]func(slot []byte){
+		"replica": func(slot []byte) { slot[16]++ },
+		"release": func(slot []byte) { slot[4]++ },
+	} {
+		t.Run(name, func(t *testing.T) {
+			fsys := newTestDisk(1).Mount()
+			l := mustCreate(t, fsys, testOptions(), 1, 0)
+			other := encodeSlots(l.slots.id, new(slot))
+			change(other)
+			codec.PutChecksum(other[:blockSize])
+			require.NoError(t, vfs.WriteFile(fsys, hardStatePath, other))
+			require.Error(t, l.RenewHardState())
+			requireHardStateLost(t, l, true)
+			have, err := vfs.ReadFile(fsys, hardStatePath)
+			require.NoError(t, err)
+			require.Equal(t, other, have)
+		})
+	}
+}
+
+func TestRenewedHardStateIsLostUntilItsNameIsDurable(t *testing.T) {
+	disk := newTestDisk(1)
+	l := mustCreate(t, disk.Mount(), testOptions(), 1, 0)
+	require.NoError(t, disk.RemoveExternally(hardStatePath))
+	disk.OnOp(func(op vfs.Op) error {
+		if op.Kind == vfs.OpSyncDir {
+			return syscall.EMFILE
+		}
+		return nil
+	})
+	require.ErrorIs(t, l.RenewHardState(), syscall.EMFILE)
+	requireHardStateLost(t, l, true)
+	require.ErrorIs(t, l.SetWrongState(true), syscall.EMFILE)
+	disk.OnOp(nil)
+	require.NoError(t, l.SetWrongState(true))
+	requireHardStateLost(t, l, false)
+	require.True(t, afterPowerCut(t, disk).WrongState())
+}
+
+func TestDamagedSegmentIsVerifiedOnlyOnce(t *testing.T) {
+	disk := newTestDisk(1)
+	opt := testOptions()
+	opt.SegmentSize = 8 << 20
+	l := mustCreate(t, disk.Mount(), opt, 1, 0)
+	require.NoError(t, l.Append(entries(1, 1000, span(1, 4000)...), HardState{Term: 1}, true))
+	require.NoError(t, l.Roll())
+	damaged := l.segs[len(l.segs)-2]
+	require.Empty(t, lostSegments(t, l))
+	require.NoError(t, disk.Flip(damaged.path, damaged.end-commitSize+1, 1))
+	require.Equal(t, []uint64{damaged.head.number}, lostSegments(t, l))
+	read := 0
+	disk.OnOp(func(op vfs.Op) error {
+		if op.Kind == vfs.OpRead && strings.HasSuffix(op.Name, damaged.path) {
+			read += op.Len
+		}
+		return nil
+	})
+	require.Equal(t, []uint64{damaged.head.number}, lostSegments(t, l))
+	require.Less(t, read, int(damaged.end/2))
+	require.NoError(t, l.Recreate(damaged.head.number))
+	require.Empty(t, lostSegments(t, l))
+}
