@@ -48,9 +48,9 @@ type archivedFile struct {
 	sorted    bool         // its messages are known not to be in the order of the log; only maintenance uses it
 	liveCount *liveCount   // nil: not counted yet
 
-	lost        atomic.Bool              // the file under its name is not this file; see Store.examine
-	deletedOpen atomic.Bool              // it is deleted, but still open, so it is readable and keeps its space
-	seen        atomic.Pointer[vfs.Info] // at the latest look that found the file whole; nil if there was none
+	lost        atomic.Bool          // the file under its name is not this file; see Store.examine
+	deletedOpen atomic.Bool          // it is deleted, but still open, so it is readable and keeps its space
+	seen        atomic.Pointer[look] // the latest look at the file under its name; nil if there was none
 
 	// sortFrom is the result of mixture.sortFrom, or never if the file is sorted or sorting it has failed. It is nil
 	// until the file is counted.
@@ -108,6 +108,16 @@ func (p *archivedFile) check() error {
 		return p.file.Check()
 	}
 	return p.segment.Check()
+}
+
+// reads reports whether the reader uses the file with this ID.
+func (p *archivedFile) reads(id vfs.FileID) bool {
+	fileID := p.segment.FileID
+	if p.file != nil {
+		fileID = p.file.FileID
+	}
+	open, err := fileID()
+	return err == nil && open == id
 }
 
 func (p *archivedFile) release() error {
@@ -176,7 +186,8 @@ func (s *archiveFiles) replace(add, remove []*archivedFile) {
 	s.list.Store(&fileList{files: next, ends: ends})
 }
 
-// touch records a use of the file, and closes the least recently used file if too many are open.
+// touch records a use of the file, and closes the least recently used file if too many are open. A deleted
+// file stays open, because it may be the last copy of its messages.
 func (s *archiveFiles) touch(p *archivedFile) {
 	if p.used.Swap(s.clock.Add(1)) != 0 {
 		return
@@ -192,7 +203,7 @@ func (s *archiveFiles) touch(p *archivedFile) {
 			continue
 		}
 		count++
-		if q != p && (oldest == nil || at < oldest.used.Load()) {
+		if q != p && !q.deletedOpen.Load() && (oldest == nil || at < oldest.used.Load()) {
 			oldest = q
 		}
 	}

@@ -65,6 +65,8 @@ func (s *Store) noteDamage(d Damage) {
 // Rewrite replaces the archived file that d names with a file of those of its live messages that no other file has. It
 // gets the messages that it cannot read locally from fetch. Messages that fetch cannot supply either are left out and
 // returned. live must be the live set at the newest snapshot.
+//
+// It changes nothing if the set's only replica cannot read the file at all, because the operator may put it back.
 func (s *Store) Rewrite(d Damage, live Live, fetch func([]Ref) ([]Message, error), throttle func(int) error) (lost []Ref, err error) {
 	var p *archivedFile
 	for _, q := range s.archiveFiles.all() {
@@ -75,11 +77,17 @@ func (s *Store) Rewrite(d Damage, live Live, fetch func([]Ref) ([]Message, error
 	if p == nil || p.hi > s.NewestIndex()+1 {
 		return nil, nil // the file is gone, or newer than the snapshot; then the next scrub finds it again
 	}
+	if s.awaitingRestore(p) {
+		return nil, nil
+	}
 	c := &rewriter{s: s, fetch: fetch, throttle: throttle, seen: RefSet{}, lost: func(ref Ref) { lost = append(lost, ref) }}
 	defer c.abort()
 	group := []*archivedFile{p}
 	if err := live.Each(p.lo, p.hi, func(run Run) error { return c.run(group, run) }); err != nil {
 		return nil, err
+	}
+	if len(lost) > 0 && s.awaitingRestore(p) { // it was deleted and closed meanwhile
+		return nil, nil
 	}
 	files, err := c.finish()
 	if err != nil {

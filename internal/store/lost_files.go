@@ -124,23 +124,24 @@ func (s *Store) checkSize(name string, size int64) (info vfs.Info, why string, e
 // examine says why an archived file is lost now, or returns "", and records that in p.lost. An open file stays readable
 // after it was deleted, but only until it is closed, so it is no copy of its messages.
 //
-// An older copy of a segment has its preallocated size. So a segment is read if it has changed since the last look.
+// A deleted file that is still open stays lost until Rewrite has copied it, because a copy that is put back may be
+// damaged.
 func (s *Store) examine(p *archivedFile) (why string, err error) {
 	info, why, err := s.checkSize(p.name, p.size)
-	if seen := p.seen.Load(); why == "" && err == nil && p.segment != nil && (seen == nil || *seen != info) {
-		err = p.segment.CheckFile()
-		if damage, ok := errors.AsType[*segment.DamageError](err); ok {
-			why = damage.Why
-		} else if errors.Is(err, fs.ErrNotExist) {
-			why = whyAbsent
-		} else if err == nil {
-			p.seen.Store(&info)
-		}
+	if why == "" && err == nil && p.segment != nil {
+		why, err = p.checkSegment(info)
 	}
-	if why == "" && err != nil {
+	if err != nil {
 		return "", err // the error says nothing about the file
 	}
-	p.deletedOpen.Store(why == whyAbsent && p.check() == nil)
+	if why == whyAbsent || p.deletedOpen.Load() {
+		movedBack := why != whyAbsent && p.reads(info.ID)
+		open := !movedBack && p.check() == nil
+		p.deletedOpen.Store(open)
+		if open {
+			why = cmp.Or(why, "the file was replaced")
+		}
+	}
 	lost := why != ""
 	if p.lost.Swap(lost) != lost {
 		s.changed.add(p.entries())
@@ -148,6 +149,30 @@ func (s *Store) examine(p *archivedFile) (why string, err error) {
 			_ = p.release()
 		}
 	}
+	return why, nil
+}
+
+// look is the result of reading a file, which holds as long as the file has this info.
+type look struct {
+	info vfs.Info
+	why  string // empty if the file is whole
+}
+
+// checkSegment says why the file under the segment's name is not the whole segment, or returns "". An older copy has
+// its preallocated size, so the file is read if it has changed since the last look.
+func (p *archivedFile) checkSegment(info vfs.Info) (why string, err error) {
+	if seen := p.seen.Load(); seen != nil && seen.info == info {
+		return seen.why, nil
+	}
+	err = p.segment.CheckFile()
+	if damage, ok := errors.AsType[*segment.DamageError](err); ok {
+		why = damage.Why
+	} else if errors.Is(err, fs.ErrNotExist) {
+		return whyAbsent, nil
+	} else if err != nil {
+		return "", err
+	}
+	p.seen.Store(&look{info, why})
 	return why, nil
 }
 

@@ -102,3 +102,118 @@ func TestScrubPassPausesAfterEachDamagedFile(t *testing.T) {
 	require.Empty(t, pass.Continue(noThrottle))
 	require.True(t, pass.Done())
 }
+
+// archiveScene is an only replica with more archived files than it keeps open. Its oldest file is open.
+type archiveScene struct {
+	*Store
+	t      *testing.T
+	disk   *vfs.Disk
+	live   alive
+	oldest *archivedFile
+	saved  *vfs.SavedCopy // of oldest
+}
+
+func newArchiveScene(t *testing.T) *archiveScene {
+	c := &archiveScene{t: t, disk: newTestDisk(1), live: alive{}}
+	var err error
+	c.Store, err = Create(c.disk.Mount(), "set", testOptions(), testSnapshot(10))
+	require.NoError(t, err)
+	mustAppend(t, c.Store, 11, 300)
+	for index := uint64(11); index < 300; index++ {
+		for slot := range uint16(slots) {
+			c.live[at(index, slot)] = true
+		}
+	}
+	require.NoError(t, c.SaveSnapshot(testSnapshot(298)))
+	require.NoError(t, c.SaveSnapshot(testSnapshot(299)))
+	require.NoError(t, c.detachAndDrop(c.mustWeigh(), new(Report)))
+	c.onlyReplica.Store(true)
+	c.oldest = c.archiveFiles.all()[0]
+	c.saved, err = c.disk.Save(c.path(c.oldest.name))
+	require.NoError(t, err)
+	c.read(c.oldest)
+	return c
+}
+
+func (c *archiveScene) mustWeigh() *liveEstimate {
+	w, err := c.weigh(c.live, 1<<60)
+	require.NoError(c.t, err)
+	return w
+}
+
+func (c *archiveScene) read(files ...*archivedFile) {
+	for _, p := range files {
+		alive{at(p.lo, 0): true}.mustHave(c.t, c.Store)
+	}
+}
+
+func (c *archiveScene) lostFiles() []Damage {
+	lost, err := c.LostFiles()
+	require.NoError(c.t, err)
+	return lost
+}
+
+func (c *archiveScene) rewriteOldest() {
+	noPeer := func([]Ref) ([]Message, error) { return nil, nil }
+	_, err := c.Rewrite(Damage{Number: c.oldest.key}, c.live, noPeer, noThrottle)
+	require.NoError(c.t, err)
+}
+
+func (c *archiveScene) requireWhole() {
+	require.Empty(c.t, c.lostFiles())
+	c.ForgetCached()
+	c.live.mustHave(c.t, c.Store)
+}
+
+func TestDeletedFileIsNotClosedToMakeRoomForOthers(t *testing.T) {
+	c := newArchiveScene(t)
+	require.NoError(t, c.disk.RemoveExternally(c.path(c.oldest.name)))
+	require.Len(t, c.lostFiles(), 1)
+	c.read(c.archiveFiles.all()[1:]...)
+	c.rewriteOldest()
+	c.requireWhole()
+}
+
+func TestOnlyReplicaDoesNotRewriteAFileThatMayBePutBack(t *testing.T) {
+	c := newArchiveScene(t)
+	require.NoError(t, c.disk.RemoveExternally(c.path(c.oldest.name)))
+	c.read(c.archiveFiles.all()[1:]...) // closes the file before a check has noticed
+	c.rewriteOldest()
+	require.NoError(t, c.disk.Restore(c.saved, c.path(c.oldest.name)))
+	c.requireWhole()
+}
+
+func TestDeletedOpenFileIsCopiedWhateverIsPutBack(t *testing.T) {
+	for name, harm := range map[string]func(*vfs.Disk, string) error{
+		"damaged":   func(d *vfs.Disk, name string) error { return d.Flip(name, 8000, 1) },
+		"cut short": func(d *vfs.Disk, name string) error { return d.Shorten(name, 8000) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newArchiveScene(t)
+			file := c.path(c.oldest.name)
+			require.NoError(t, c.disk.RemoveExternally(file))
+			c.lostFiles()
+			require.NoError(t, c.disk.Restore(c.saved, file))
+			require.NoError(t, harm(c.disk, file))
+			c.lostFiles()
+			c.read(c.archiveFiles.all()[1:]...)
+			c.rewriteOldest()
+			c.requireWhole()
+		})
+	}
+}
+
+func TestDamagedArchivedSegmentIsReadAgainOnlyIfItHasChanged(t *testing.T) {
+	c := newArchiveScene(t)
+	file := c.path(c.oldest.name)
+	require.NoError(t, c.disk.Exchange(file, c.path(c.archiveFiles.all()[1].name)))
+	require.Len(t, c.lostFiles(), 2)
+	c.disk.OnOp(func(op vfs.Op) error {
+		require.False(t, op.Kind == vfs.OpRead && strings.HasSuffix(op.Name, file))
+		return nil
+	})
+	require.Len(t, c.lostFiles(), 2)
+	c.disk.OnOp(nil)
+	require.NoError(t, c.disk.Restore(c.saved, file))
+	require.Len(t, c.lostFiles(), 1)
+}

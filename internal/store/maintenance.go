@@ -292,11 +292,21 @@ func (s *Store) detachAndDrop(w *liveEstimate, r *Report) error {
 	}
 	s.archiveFiles.replace(add, dead)
 	if r.Detached > 0 {
-		if err := s.opt.Serial(func() error { return s.log.Detach(r.Detached) }); err != nil {
+		if err := s.opt.Serial(func() error { return s.detach(r.Detached, add) }); err != nil {
 			return err
 		}
 	}
 	return s.discard(dead)
+}
+
+// detach removes n segments from the log. Those in archived keep their open files if another program has deleted them.
+func (s *Store) detach(n int, archived []*archivedFile) error {
+	for _, p := range archived {
+		if s.log.HandOverIfUnlinked(p.segment) {
+			p.deletedOpen.Store(true)
+		}
+	}
+	return s.log.Detach(n)
 }
 
 // sparseGroups returns the groups of adjacent files to rewrite. A group has at least one sparse file or many small files, and its

@@ -278,7 +278,7 @@ func (s *Store) addOpened(p *archivedFile) {
 	s.archiveFiles.add(p)
 	info, err := s.fs.Stat(s.path(p.name))
 	if err == nil && info.Size == p.size {
-		p.seen.Store(&info)
+		p.seen.Store(&look{info: info})
 	}
 	if err == nil && info.Size >= p.size {
 		return

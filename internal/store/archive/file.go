@@ -75,6 +75,15 @@ func (f *File) Check() error {
 	return err
 }
 
+// FileID identifies the file that f reads, which it opens if necessary.
+func (f *File) FileID() (vfs.FileID, error) {
+	open, err := f.opened()
+	if err != nil {
+		return vfs.FileID{}, err
+	}
+	return open.file.ID()
+}
+
 // opened opens the file and reads its directory if that has not been done yet.
 func (f *File) opened() (*openFile, error) {
 	f.mu.Lock()

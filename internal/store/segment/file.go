@@ -36,7 +36,8 @@ type segment struct {
 	end   int64 // offset at which the valid batches end
 	size  int64 // of the file
 
-	markedKeys int // the added keys of file that a syncMark covers; only the appending goroutine uses it
+	markedKeys int  // the added keys of file that a syncMark covers; only the appending goroutine uses it
+	handedOver bool // a Sealed owns file; only the appending goroutine uses it
 
 	// doubtFrom is set while a damaged log is opened. Lost records may have replaced the entries from this index on, including
 	// entries in older segments, so those entries cannot be trusted. 0: none.

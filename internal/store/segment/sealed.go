@@ -64,10 +64,29 @@ func (l *Log) Detach(n int) error {
 	return closeAll(forgotten)
 }
 
+// HandOverIfUnlinked gives a segment's open file to its reader if the file was deleted or replaced, and reports whether
+// it has. Detach would otherwise close what may be the last copy. Only the appending goroutine may call it, and must
+// detach the segment next.
+func (l *Log) HandOverIfUnlinked(to *Sealed) bool {
+	if unlinked, _ := l.isUnlinked(to.info.Number); !unlinked { // an error says nothing about the file
+		return false
+	}
+	copied, s := l.probe(to.info.Number)
+	copied.file = s.file
+	s.handedOver = true
+	to.mu.Lock()
+	defer to.mu.Unlock()
+	if to.seg != nil {
+		_ = to.seg.file.Close() // it was only read
+	}
+	to.seg = copied
+	return true
+}
+
 func closeAll(segs []*segment) error {
 	var err error
 	for _, s := range segs {
-		if s.file != nil { // a lost segment has no file
+		if s.file != nil && !s.handedOver { // a lost segment has no file
 			err = errors.Join(err, s.file.Close())
 		}
 	}
@@ -248,6 +267,15 @@ func (s *Sealed) Check() error {
 		}
 	}
 	return damage(s.path, 0, "the file contains none of the data that was written to it")
+}
+
+// FileID identifies the file that s reads, which it opens if necessary.
+func (s *Sealed) FileID() (vfs.FileID, error) {
+	seg, err := s.opened()
+	if err != nil {
+		return vfs.FileID{}, err
+	}
+	return seg.file.ID()
 }
 
 // Info returns the segment's description from the manifest.
