@@ -49,7 +49,7 @@ func (c *Checker) checkIdentity(next Identity) []problem {
 		return []problem{{summary: "node.id, cluster.name or site.number no longer matches the data directory"}}
 	}
 	if err := c.cfg.RepairIdentity(); err != nil {
-		const summary = "identity.json is missing or wrong, and the node could not write it again"
+		const summary = "the data directory was emptied or replaced, or identity.json could not be written again"
 		return []problem{{summary: summary + seeLog, cause: err}}
 	}
 	return nil

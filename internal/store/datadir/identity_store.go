@@ -16,7 +16,7 @@ import (
 // IdentityStore holds the identity of a running node, which several components read and change. It is safe for concurrent use.
 type IdentityStore struct {
 	dir     *Claimed
-	lock    vfs.Info                 // of the lock file, when the store was created
+	lock    vfs.FileID               // of the lock file, which stays open, so that no other file gets its ID
 	mu      sync.Mutex               // held while the identity is read, modified and saved
 	current atomic.Pointer[Identity] // always equal to the identity on disk
 }
@@ -24,7 +24,8 @@ type IdentityStore struct {
 // NewIdentityStore returns the store for a claimed directory. Afterwards only the store may write the directory's identity.
 func NewIdentityStore(dir *Claimed) *IdentityStore {
 	s := &IdentityStore{dir: dir}
-	s.lock, _ = dir.fs.Stat(filepath.Join(dir.dir, LockName)) // after an error, Repair writes nothing
+	lock, _ := dir.fs.Stat(filepath.Join(dir.dir, LockName)) // after an error, Repair writes nothing
+	s.lock = lock.ID
 	s.current.Store(new(dir.Identity()))
 	return s
 }
@@ -53,12 +54,21 @@ func (s *IdentityStore) Update(change func(id *Identity) (save bool)) error {
 
 // Repair writes the identity again if another program has deleted, damaged or outdated its file.
 //
-// It writes nothing into a directory that is no longer the one that was claimed: one that was emptied or unmounted, or
-// that has another directory's identity. An operator may have done that on purpose, so it is an error.
+// It writes nothing into a directory that is no longer the one that was claimed: one that was emptied, unmounted or
+// replaced with a copy, or that has another directory's identity. An operator may have done that on purpose, so it is
+// an error.
 func (s *IdentityStore) Repair() (rewritten bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.dir
+	lock, err := c.fs.Stat(filepath.Join(c.dir, LockName))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	if err != nil || lock.ID != s.lock {
+		return false, fmt.Errorf("%s was emptied or replaced while the node was running: "+
+			"it no longer has the node's file %s", c.dir, LockName)
+	}
 	want := *s.Load()
 	have, err := Read(c.fs, c.dir)
 	switch {
@@ -69,9 +79,6 @@ func (s *IdentityStore) Repair() (rewritten bool, err error) {
 		return false, fmt.Errorf("%s in %s belongs to another data directory", IdentityName, c.dir)
 	case bytes.Equal(api.Payload(have.toStored()), api.Payload(want.toStored())):
 		return false, nil
-	}
-	if lock, err := c.fs.Stat(filepath.Join(c.dir, LockName)); err != nil || lock != s.lock {
-		return false, fmt.Errorf("%s was emptied or replaced while the node was running", c.dir)
 	}
 	err = c.Write(want)
 	return err == nil, err

@@ -166,3 +166,24 @@ func TestIdentityIsWrittenAgainOnlyIntoTheClaimedDirectory(t *testing.T) {
 		})
 	}
 }
+
+func TestDirectoryThatIsReplacedWithItsCopyIsRefused(t *testing.T) {
+	for name, outdated := range map[string]bool{"equal identity": false, "older identity": true} {
+		t.Run(name, func(t *testing.T) {
+			disk := vfs.NewDisk(nil)
+			claimed, err := Claim(disk.Mount(), "data", Identity{Cluster: "c", Node: 1})
+			require.NoError(t, err)
+			s := NewIdentityStore(claimed)
+			saved, err := disk.Save("data")
+			require.NoError(t, err)
+			require.NoError(t, s.Update(func(id *Identity) bool {
+				id.Stamp++
+				return outdated
+			}))
+			require.NoError(t, disk.Restore(saved, "data"))
+			rewritten, err := s.Repair()
+			require.ErrorContains(t, err, "emptied or replaced")
+			require.False(t, rewritten)
+		})
+	}
+}
