@@ -318,13 +318,16 @@ func (c *snapshotter) handleError(m *Maintainer, err error) {
 }
 
 // run does the work that a new snapshot enables: it repairs a damaged file, frees deleted data, and scans for missing
-// messages. Damaged references block only the files that they may point to, so their error is returned last.
+// messages. Damaged references block only the files that they may point to, and a repair without space needs the
+// compaction. So those errors are returned last.
 func (w *maintenance) run(st *store.Store, live store.Live, throttle func(int) error) error {
-	var partial *msgindex.PartialError
+	var repairErr error
 	if live != nil && w.damaged != nil {
-		if err := w.damaged.repair(st, live, throttle); err != nil && !errors.As(err, &partial) {
-			return err
-		}
+		repairErr = w.damaged.repair(st, live, throttle)
+	}
+	canContinue := errors.As(repairErr, new(*msgindex.PartialError)) || disk.IsResourceExhausted(repairErr)
+	if repairErr != nil && !canContinue {
+		return repairErr
 	}
 	if err := st.EnsureReservedBallast(); err != nil && !disk.IsResourceExhausted(err) {
 		return err
@@ -348,10 +351,7 @@ func (w *maintenance) run(st *store.Store, live store.Live, throttle func(int) e
 			return err
 		}
 	}
-	if partial != nil {
-		return partial
-	}
-	return nil
+	return repairErr
 }
 
 func (w *maintenance) compact(st *store.Store, live store.Live, throttle func(int) error) (err error) {
