@@ -34,6 +34,9 @@ func (h *membershipHandlers) canStop(ctx context.Context, query url.Values) ([]b
 	var unchecked []string
 	if !query.Has(adminapi.IgnoreFiles) {
 		why, unchecked = h.whyCannotRestart(ctx, states.byNode[id])
+		if why.Text == "" {
+			why = states.whyRepairing(id)
+		}
 	}
 	if why.Text == "" {
 		why = h.whyNeeded(ctx, table, states, id)
@@ -120,8 +123,8 @@ func (h *membershipHandlers) isReady(ctx context.Context, id api.NodeID) bool {
 }
 
 // statesWithLeaders fetches the states of all nodes. While a set has no leader or a replica is settling, it
-// retries until retryCtx ends. The nodes that share a set with the stopping node check their files once; unchecked
-// lists those that have not done so. The stopping node checks too, because that restores its identity and its votes.
+// retries until retryCtx ends. The stopping node and the nodes that share a set with it check their files once;
+// unchecked lists those that have not done so.
 func (h *membershipHandlers) statesWithLeaders(
 	ctx, retryCtx context.Context, table *meta.Table, stopping api.NodeID,
 ) (states *nodeStates, unchecked []api.NodeID) {
@@ -137,14 +140,28 @@ func (h *membershipHandlers) statesWithLeaders(
 		states = h.fetchStates(attemptCtx, table, unchecked...)
 		cancel()
 		unchecked = slices.DeleteFunc(unchecked, func(id api.NodeID) bool {
-			return id == stopping || (states.byNode[id] != nil && states.byNode[id].FilesChecked)
+			return states.byNode[id] != nil && states.byNode[id].FilesChecked
 		})
 		leaderless := slices.ContainsFunc(table.Sets(), func(s *api.Set) bool { return states.leader(s.ID) == nil })
-		if retryCtx.Err() != nil || (!leaderless && !states.settling(stopping)) {
+		settled := !leaderless && !states.settling(stopping) && states.whyRepairing(stopping).Text == ""
+		if retryCtx.Err() != nil || settled {
 			return states, unchecked
 		}
 		pause(retryCtx, 200*time.Millisecond)
 	}
+}
+
+// whyRepairing returns the reason why a node must keep running for its own files, or "". The data of a lost file may
+// be only in the node's memory or in a file that it has open.
+func (s *nodeStates) whyRepairing(id api.NodeID) api.Phrase {
+	if state := s.byNode[id]; state != nil {
+		for i := range state.Sets {
+			if lost := state.Sets[i].LostFiles; lost > 0 {
+				return hasLostFiles(id, lost)
+			}
+		}
+	}
+	return api.Phrase{}
 }
 
 // whyNoMajority returns the reason why the voters of a set could not store new messages without one node, or "" if they could.

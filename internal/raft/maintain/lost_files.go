@@ -16,8 +16,8 @@ const (
 	fileCheckPause = time.Minute
 	// lostFilePause replaces fileCheckPause while files are lost, because only a check ends the loss.
 	lostFilePause = time.Second
-	// A requested check is slow after slowCheck, which is less than its caller waits. The next caller gets its result
-	// within slowResultFor, or else no caller would ever get one.
+	// A requested check is slow after slowCheck, which is less than its caller waits. All callers get its result for
+	// slowResultFor after its end, or else none would ever get the results of all replicas at once.
 	slowCheck     = 2 * time.Second
 	slowResultFor = 30 * time.Second
 )
@@ -29,7 +29,8 @@ type fileChecker struct {
 	next      time.Duration // when the next check is due; 0 before the first turn
 	running   bool
 	requested *FileCheck // for callers that wait; it starts after their call, so never while running is set
-	awaited   *FileCheck // the newest check of CheckFiles, until a caller has got its result
+	awaited   *FileCheck // the newest check of CheckFiles
+	failing   bool       // the latest check has ended with an error, which was logged
 
 	lost    int                   // files that the latest check has found lost, except those that await the operator
 	known   map[string]store.Kind // the lost files that have been logged, and whose repair has been started
@@ -49,8 +50,8 @@ type FileCheck struct {
 	ended, slow      bool
 }
 
-// CheckFiles returns a check that has not started yet, or a slow one whose caller has given up. Concurrent callers
-// share it. A caller that gets the result must call Collected.
+// CheckFiles returns a check that has not started yet, or a slow one that runs or has ended recently. Concurrent
+// callers share it.
 func (m *Maintainer) CheckFiles(now Now) *FileCheck {
 	c := &m.files
 	earlier := c.awaited
@@ -64,13 +65,6 @@ func (m *Maintainer) CheckFiles(now Now) *FileCheck {
 	c.awaited = c.request()
 	c.awaited.askedAt = askedAt
 	return c.awaited
-}
-
-// Collected records that a caller has got the result of a check.
-func (m *Maintainer) Collected(check *FileCheck) {
-	if m.files.awaited == check {
-		m.files.awaited = nil
-	}
 }
 
 // isOverdue reports whether a slow check has not ended. Its caller must not take the replica for complete.
@@ -129,9 +123,10 @@ func (c *fileChecker) startCheck(m *Maintainer) {
 			if err == nil || len(lost) > 0 {
 				c.record(m, now, lost)
 			}
-			if err != nil {
-				m.Logger.Warn("could not check this replica's files; retrying later", "error", err)
+			if err != nil && !c.failing {
+				m.Logger.Warn("could not check or repair this replica's files; retrying later", "error", err)
 			}
+			c.failing = err != nil
 			check.ended = true
 			check.endedAt = now.Mono
 			check.Err = err

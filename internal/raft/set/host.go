@@ -335,10 +335,7 @@ func (h *Host) CheckFiles(ctx context.Context) error {
 	if err := h.await(ctx, check.Done); err != nil {
 		return err
 	}
-	return errors.Join(check.Err, h.execAndWait(ctx, func(now Now) {
-		h.r.files.Collected(check)
-		h.publish(now, true)
-	}))
+	return errors.Join(check.Err, h.execAndWait(ctx, func(now Now) { h.publish(now, true) }))
 }
 
 func (h *Host) execAndWait(ctx context.Context, call func(Now)) error {

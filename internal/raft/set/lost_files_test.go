@@ -196,7 +196,7 @@ func TestSlowCheckOfTheFilesAnswersTheNextCaller(t *testing.T) {
 	c.elapse(10 * time.Second)
 	require.True(t, complete())
 	require.Same(t, check, m.r.files.CheckFiles(c.clock()))
-	m.r.files.Collected(check)
+	c.elapse(30 * time.Second)
 	require.NotSame(t, check, m.r.files.CheckFiles(c.clock()))
 }
 

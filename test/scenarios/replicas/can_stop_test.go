@@ -1,9 +1,11 @@
 package replicas
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -18,6 +20,8 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/placement"
 	"github.com/opencmq/cmq/internal/core/liveness"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/store/datadir"
+	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/test/scenarios/fixture"
 	"github.com/opencmq/cmq/test/support/nodetest"
 )
@@ -147,6 +151,70 @@ func TestCanStopChecksTheFilesOfTheOtherNodes(t *testing.T) {
 		awaitCanStop(m, 2, http.StatusOK, "node 2 can stop")
 		unreadable.Store(true)
 		require.Contains(t, ask("2"), "node 2 can stop\nnot checked: whether the data files of node 3 exist")
+	})
+}
+
+func TestNodeCannotStopUntilItHasWrittenItsLostFilesAgain(t *testing.T) {
+	for _, ending := range []string{".seg", segment.HardStateFile} {
+		t.Run(ending, func(t *testing.T) {
+			nodetest.Run(t, func(t *testing.T) {
+				m := nodetest.Start(t, 3)
+				awaitCanStop(m, 3, http.StatusOK, "node 3 can stop")
+				disk := m.Machine(3).Disk
+				disk.OnOp(func(op vfs.Op) error {
+					if op.Kind == vfs.OpRename && strings.HasSuffix(op.To, ending) {
+						return syscall.EMFILE
+					}
+					return nil
+				})
+				for _, name := range disk.Files() {
+					if strings.HasSuffix(name, ending) {
+						require.NoError(t, disk.RemoveExternally(name))
+					}
+				}
+				_, err := adminapi.CanStop.Call(t.Context(), m.Node(1).AdminClient(), url.Values{"node": {"3"}})
+				require.ErrorContains(t, err, "the replica on node 3 has lost files")
+				disk.OnOp(nil)
+				<-time.After(time.Minute)
+				awaitCanStop(m, 3, http.StatusOK, "node 3 can stop")
+			})
+		})
+	}
+}
+
+// slowChecks is a disk on which the replicas need different times to check their files, once slow is set. It delays
+// only the look for a spare segment, during which no lock is held.
+type slowChecks struct {
+	vfs.FS
+	slow *atomic.Bool
+}
+
+func (d slowChecks) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, error) {
+	f, err := d.FS.OpenFile(name, flag, perm)
+	if d.slow.Load() && strings.HasSuffix(name, ".seg") && errors.Is(err, os.ErrNotExist) {
+		delay := 20 * time.Second
+		if strings.Contains(name, datadir.SetDir("", 0)+"/") {
+			delay = 8 * time.Second
+		}
+		<-time.After(delay)
+	}
+	return f, err
+}
+
+func TestCanStopSucceedsThoughSeveralReplicasCheckTheirFilesSlowly(t *testing.T) {
+	nodetest.Run(t, func(t *testing.T) {
+		var slow atomic.Bool
+		m := nodetest.Start(t, 3, func(o *node.Options) {
+			if o.ID == 3 {
+				o.FS = slowChecks{o.FS, &slow}
+			}
+		})
+		require.NoError(t, fixture.CreateQueue(m, m.Node(1), "orders"))
+		awaitCanStop(m, 2, http.StatusOK, "node 2 can stop")
+		slow.Store(true)
+		defer slow.Store(false)
+		awaitCanStop(m, 2, http.StatusConflict, "the replica on node 3 is still checking")
+		awaitCanStop(m, 2, http.StatusOK, "node 2 can stop")
 	})
 }
 
