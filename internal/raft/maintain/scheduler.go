@@ -26,7 +26,7 @@ type task struct {
 // newTasks lists the tasks, the most urgent first.
 func newTasks(m *Maintainer) []task {
 	return []task{
-		// A compaction would close a deleted segment, and with it the only way to read the segment.
+		// Until a deleted segment is copied, a crash loses its entries, including the ones that it still gets.
 		{due: m.files.segmentsDue, start: m.files.startRepairJob, preempts: true},
 		{due: m.snapshotter.ballastDue, start: m.snapshotter.keepBallast},
 		{due: m.files.refsDue, start: m.files.startRepairJob},
