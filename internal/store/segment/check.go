@@ -165,8 +165,13 @@ func (l *Log) isShortened(s *segment) bool {
 	if now == nil || now.size != 0 || now.head != s.head {
 		return false
 	}
-	r, _, why, err := s.scanner(size).record(now.end)
+	r, _, why, err := s.scannerUpTo(size).record(now.end)
 	return err == nil && (why != "" || r.typ != typeFooter)
+}
+
+// scannerUpTo is scanner for an outline, which has no size if it is of the active segment.
+func (s *segment) scannerUpTo(end int64) *scanner {
+	return &scanner{file: s.file, name: s.path, salt: s.head.salt, end: end}
 }
 
 // looksIntact checks the size, the header, the last COMMIT, and the records that begin in length bytes at from.
@@ -179,7 +184,7 @@ func (s *segment) looksIntact(from, length int64) bool {
 	if v.head() != nil || len(v.holes) > 0 {
 		return false
 	}
-	sc := s.scanner(s.end)
+	sc := s.scannerUpTo(s.end)
 	readable := func(off, end int64) bool {
 		for off < end {
 			r, _, why, err := sc.record(off)

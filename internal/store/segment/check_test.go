@@ -135,3 +135,22 @@ func TestDamagedSegmentIsVerifiedOnlyOnce(t *testing.T) {
 	require.NoError(t, l.Recreate(damaged.head.number))
 	require.Empty(t, lostSegments(t, l))
 }
+
+func TestCheckReadsOnlyTheNewPartOfTheActiveSegment(t *testing.T) {
+	disk := newTestDisk(1)
+	opt := testOptions()
+	opt.SegmentSize = 8 << 20
+	l := mustCreate(t, disk.Mount(), opt, 1, 0)
+	require.NoError(t, l.Append(entries(1, 1000, span(1, 1000)...), HardState{Term: 1}, true))
+	require.Empty(t, lostSegments(t, l))
+	require.NoError(t, l.Append(entries(1, 1000, 1000), HardState{Term: 1}, true))
+	read := 0
+	disk.OnOp(func(op vfs.Op) error {
+		if op.Kind == vfs.OpRead {
+			read += op.Len
+		}
+		return nil
+	})
+	require.Empty(t, lostSegments(t, l))
+	require.Less(t, read, 64<<10)
+}
