@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -135,7 +136,21 @@ func TestDiallerLearnsWhyItIsRefused(t *testing.T) {
 
 func TestSilentUnauthenticatedConnectionIsClosed(t *testing.T) {
 	tr, _, _ := singleNode(t, func(c *transport.Config) { c.HandshakeTimeout = 50 * time.Millisecond })
-	require.Empty(t, talk(t, tr, []byte("cmq")))
+	var proven net.Conn
+	require.Eventually(t, func() bool { // on a busy machine, the timeout can also end an honest handshake
+		conn, err := net.Dial("tcp", tr.Addr().String())
+		if err != nil {
+			return false
+		}
+		t.Cleanup(func() { conn.Close() })
+		proven, err = testAuth().Dial(t.Context(), conn)
+		return err == nil
+	}, testTimeout, time.Millisecond)
+	_, _ = proven.Write([]byte("cmq")) // fails if the connection is already closed
+	_ = proven.SetReadDeadline(time.Now().Add(testTimeout))
+	got, err := io.ReadAll(proven)
+	require.NotErrorIs(t, err, os.ErrDeadlineExceeded, "the connection was left open")
+	require.Empty(t, got)
 }
 
 func TestUnauthenticatedConnectionsAreBounded(t *testing.T) {

@@ -61,7 +61,10 @@ func TestTLSConnections(t *testing.T) {
 	for size := 1; size < 1<<20; size = 3*size + 1 {
 		data := bytes.Repeat([]byte("d"), size)
 		a.Send(2, 3, raftMessage(raftpb.MsgApp, 1, data, data[:size/2], data))
-		got := next(t, hb).m.Raft.Entries
+		var got []*raftpb.Entry
+		for len(got) < 3 { // a slow link divides an append
+			got = append(got, next(t, hb).m.Raft.Entries...)
+		}
 		require.True(t, bytes.Equal(data, got[0].Data) && bytes.Equal(data, got[2].Data) && len(got[1].Data) == size/2)
 		reply, err := ask(t.Context(), b, 1, data)
 		require.NoError(t, err)
