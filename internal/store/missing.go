@@ -18,6 +18,9 @@ const (
 	missingBatch = 1 << 16
 	// maxUnchecked limits the RefSet that a check collects to about 15 MB, which holds up to 16 million messages.
 	maxUnchecked = 1 << 18
+	// partPerSnapshot is how many times larger than the snapshot the files of a part of MissingFrom are at least. Each
+	// part decodes the whole snapshot, so all parts together then cost in proportion to the backlog.
+	partPerSnapshot = 256
 )
 
 // Missing calls f once for every missing message.
@@ -51,22 +54,36 @@ func (s *Store) MissingAfterChanges(live Live, throttle func(bytes int) error, f
 	return partial
 }
 
-// MissingFrom does one part of the work of Missing: it checks the ranges of a few files, starting at the entry from.
+// MissingFrom does one part of the work of Missing: it checks the ranges of some files, starting at the entry from.
 // It returns the start of the following part, which may use a later snapshot: 0 after the last part, and from if this
 // part has not ended.
 func (s *Store) MissingFrom(from uint64, live Live, throttle func(int) error, f func(Ref) error) (uint64, error) {
 	if from == 0 {
 		s.noteLostFiles()
 	}
-	files, next := s.archiveFiles.all(), uint64(0)
-	if i := firstAbove(files, from) + countBatch; i < len(files) {
-		next = files[i].lo
-	}
+	next := s.endOfPart(from)
 	err := s.missingIn(live, from, cmp.Or(next, math.MaxUint64), throttle, f)
 	if !checkEnded(err) {
 		return from, err
 	}
 	return next, err
+}
+
+// endOfPart returns the entry after the part of MissingFrom that starts at from, or 0 if that part is the last.
+func (s *Store) endOfPart(from uint64) uint64 {
+	files := s.archiveFiles.all()
+	m := s.manifest()
+	wanted := int64(0)
+	if newest := m.newest(); newest != nil {
+		wanted = partPerSnapshot * newest.Size
+	}
+	for i, p := range files[firstAbove(files, from):] {
+		if i >= countBatch && wanted <= 0 {
+			return p.lo
+		}
+		wanted -= p.size
+	}
+	return 0
 }
 
 // checkEnded reports whether a check that returned err has seen all readable references.

@@ -337,6 +337,7 @@ func (r *setRestore) restoreSnapshot(ctx context.Context) error {
 		return err
 	}
 	if live != nil {
+		live = store.ReadAhead(live, len(data))
 		for _, p := range r.set.Messages {
 			if err := r.restoreRange(ctx, live, p); err != nil {
 				return err

@@ -86,6 +86,23 @@ func TestReplicaThatAlwaysNeedsASnapshotStillScansDaily(t *testing.T) {
 	require.EqualValues(t, len(r.live), r.m.Store.CheckedRefs()-before, "each part resumes where the last has ended")
 }
 
+func TestDailyScanCostsInProportionToTheBacklog(t *testing.T) {
+	const groupBytes = 26 // each message has its own group
+	for _, backlog := range []int{300, 3000} {
+		r := newReplica(t)
+		r.snapshotBytes = backlog * groupBytes
+		r.send(backlog)
+		r.m.RequestSnapshots(KeptSnapshots + 1)
+		r.work()
+		r.decoded = 0
+		before := r.m.Store.CheckedRefs()
+		r.m.completer.daily.at = r.now.Mono
+		r.work()
+		require.EqualValues(t, backlog, r.m.Store.CheckedRefs()-before)
+		require.Equal(t, r.snapshotBytes, r.decoded, "the snapshot is decoded once")
+	}
+}
+
 func TestDailyScanYieldsToASnapshotThatBecomesDue(t *testing.T) {
 	r := withManyFiles(t)
 	r.m.completer.daily.at = r.now.Mono

@@ -48,10 +48,10 @@ func (c *completer) recordRange(scan *rangeScan) {
 const dailyScanPause = 24 * time.Hour
 
 // dailyScan checks all live messages of a complete replica, in case a bug has lost one without a change of files. It
-// checks a few files in each turn, and the replica counts as complete meanwhile. When a snapshot
+// checks some files in each turn, and the replica counts as complete meanwhile. When a snapshot
 // is due, the job ends after the current files. So under load, snapshots and parts of the scan take turns.
 type dailyScan struct {
-	at   time.Duration // when the scan is due; 0: dailyScanPause after the next call of dailyScanDue
+	at   time.Duration // when the scan is due; 0: ScanPause after the next call of dailyScanDue
 	from uint64        // the entries below this index are checked
 }
 

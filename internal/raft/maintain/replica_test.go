@@ -36,6 +36,7 @@ type replica struct {
 
 	live                   messages
 	snapshots              int // that have been started
+	snapshotBytes, decoded int // the size of a snapshot, and the bytes of snapshots that walks have decoded
 	buffersFull, overflows bool
 	released, costly       uint64
 }
@@ -140,24 +141,40 @@ func (r *replica) Fail(err error)                 { r.t.Fatal(err) }
 
 func (r *replica) StartSnapshot()            { r.snapshots++ }
 func (r *replica) StepSnapshot(int) bool     { return true }
-func (r *replica) TakeSnapshot() SnapshotJob { return r.live }
+func (r *replica) TakeSnapshot() SnapshotJob { return snapshotJob{r.live, r.snapshotBytes} }
 func (r *replica) BuffersFull() bool         { return r.buffersFull }
 func (r *replica) BuffersOverflow() bool     { return r.overflows }
 func (r *replica) Released() uint64          { return r.released }
 func (r *replica) CostlyChanges() uint64     { return r.costly }
 
-func (r *replica) Live([]byte, []msgindex.File) (store.Live, error) {
-	return r.live[:r.state.SnapshotIndex-1], nil
+func (r *replica) Live(snapshot []byte, _ []msgindex.File) (store.Live, error) {
+	return storedMessages{r.live[:r.state.SnapshotIndex-1], func() { r.decoded += len(snapshot) }}, nil
 }
 
-// messages is a store.Live, and the SnapshotJob that returns it.
+// storedMessages is the store.Live of a saved snapshot, which each walk decodes.
+type storedMessages struct {
+	messages
+	decode func()
+}
+
+func (l storedMessages) Each(lo, hi uint64, f func(store.Run) error) error {
+	l.decode()
+	return l.messages.Each(lo, hi, f)
+}
+
+type snapshotJob struct {
+	live messages
+	size int
+}
+
+func (j snapshotJob) Run(throttle func(int) error) ([][]byte, []msgindex.File, store.Live, error) {
+	return [][]byte{make([]byte, j.size)}, nil, j.live, throttle(0)
+}
+
+func (snapshotJob) Done(error) {}
+
+// messages is a store.Live.
 type messages []store.Run
-
-func (l messages) Run(throttle func(int) error) ([][]byte, []msgindex.File, store.Live, error) {
-	return nil, nil, l, throttle(0)
-}
-
-func (l messages) Done(error) {}
 
 func (l messages) Weigh(f func(lo, hi, bytes uint64)) error {
 	for _, run := range l {

@@ -31,7 +31,7 @@ func IsList(q *fetch.Request) bool {
 
 // ReadList responds with the requested part of a list. Any goroutine may call it. The verdict is Retry after an error,
 // and while another call is running.
-func (x *Pin) ReadList(m Machine, q *fetch.Request, a *fetch.Response) (err error) {
+func (x *Pin) ReadList(m Machine, q *fetch.Request, a *fetch.Response) error {
 	l := &x.lists
 	a.Verdict = fetch.Retry
 	locked := l.mu.TryLock()
@@ -40,10 +40,11 @@ func (x *Pin) ReadList(m Machine, q *fetch.Request, a *fetch.Response) (err erro
 	}
 	defer l.mu.Unlock()
 	if l.live == nil {
-		l.live, err = m.Live(x.data, x.files)
+		live, err := m.Live(x.data, x.files)
 		if err != nil {
 			return err
 		}
+		l.live = store.ReadAhead(live, len(x.data))
 	}
 	if l.name != q.Name {
 		data, err := copylist.Encode(l.live, q.Name)
