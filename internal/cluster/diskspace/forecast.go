@@ -1,6 +1,8 @@
 package diskspace
 
 import (
+	"math"
+	"slices"
 	"sync"
 	"time"
 )
@@ -15,18 +17,27 @@ const (
 	forecastHorizon    = 30 * 24 * time.Hour
 )
 
-// diskForecast predicts when the disk will be full, by extrapolating the recent samples of its free space.
+// diskForecast predicts when the disk will be full. Under a steady load the free space falls and rises with each
+// compaction and each backlog. So only a new low counts as growth: the forecast compares the lowest free space in the
+// last quarter of its samples with the lowest in their first half.
 type diskForecast struct {
 	every time.Duration // time between samples
 
 	mu      sync.Mutex
 	next    time.Time
-	samples []uint64 // free bytes
+	samples []uint64 // the lowest free bytes in each period
+	free    uint64   // at the latest check
+	lowest  uint64   // since the latest sample
 }
 
 func (f *diskForecast) record(now time.Time, free uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.free = free
+	f.lowest = min(f.lowest, free)
+	if len(f.samples) == 0 {
+		f.lowest = free
+	}
 	if now.Before(f.next) {
 		return
 	}
@@ -34,7 +45,8 @@ func (f *diskForecast) record(now time.Time, free uint64) {
 	if f.next.Before(now) { // the first sample, or the clock jumped forward
 		f.next = now.Add(f.every)
 	}
-	f.samples = append(f.samples, free)
+	f.samples = append(f.samples, f.lowest)
+	f.lowest = math.MaxUint64
 	if len(f.samples) > forecastMaxSamples {
 		f.samples = f.samples[1:]
 	}
@@ -56,16 +68,20 @@ func (f *diskForecast) fullIn(watermark uint64) *int64 {
 	if n < forecastMinSamples {
 		return nil
 	}
+	earlier := slices.Min(f.samples[:n/2])
+	low := earlier
 	steepest := uint64(0) // the largest drop is ignored, because one large file is not a trend
-	for i, before := range f.samples[:n-1] {
-		steepest = max(steepest, before-min(before, f.samples[i+1]))
+	for _, sample := range f.samples[n/2:] {
+		steepest = max(steepest, low-min(low, sample))
+		low = min(low, sample)
 	}
-	first, last := f.samples[0]-min(f.samples[0], steepest), f.samples[n-1]
-	if last <= watermark || last >= first {
+	earlier -= steepest
+	recent := slices.Min(f.samples[n-n/4:])
+	if f.free <= watermark || recent >= earlier {
 		return nil
 	}
-	took := time.Duration(n-2) * f.every
-	left := float64(last-watermark) / float64(first-last) * took.Seconds()
+	took := time.Duration(n-n/2-1) * f.every
+	left := float64(f.free-watermark) / float64(earlier-recent) * took.Seconds()
 	if left > forecastHorizon.Seconds() {
 		return nil
 	}

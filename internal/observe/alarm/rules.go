@@ -66,7 +66,8 @@ func builtIn() []*api.AlarmRule {
 	}, {
 		Name: "memory-filling", Scopes: nodes, Metric: api.MetricMemoryPercent, Threshold: api.MemoryWarningPercent,
 		Clear: new(api.MemoryWarningPercent - 10.0), ClearForSeconds: minute, Severity: api.Warning,
-		Advice: "See the largest users with cmq cluster status, or give the node more memory. Their sends are refused at 100 percent.",
+		Advice: "See the largest users with cmq cluster status, or give the node more memory. " +
+			"At 100 percent, their sends are refused or their jobs wait.",
 	}, {
 		Name: "replica-missing", Scopes: nodes, Metric: api.MetricReplicasMissing, ForSeconds: minute, ClearForSeconds: minute, Severity: api.Critical,
 		Advice: "See cmq cluster status. Do not stop another node until this node is back or replaced.",

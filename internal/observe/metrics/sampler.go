@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/process"
 	"github.com/opencmq/cmq/internal/observe/alarm"
@@ -42,7 +43,7 @@ func (m *Sampler) Measure(ctx context.Context, occupancy monitor.Occupancy) *mon
 	values[api.MetricErasureOverdue] = m.cfg.ErasureOverdue(ctx)
 	values[api.MetricRestartBlocked] = float64(len(m.cfg.RestartProblems()))
 	values[api.MetricSettingsDiffer] = float64(m.cfg.SettingsDiffer())
-	values[api.MetricMemoryPercent] = float64(m.cfg.Memory().Percent())
+	values[api.MetricMemoryPercent] = memoryPercent(m.cfg.Memory())
 	for cause, length := range m.cfg.Refusals() {
 		report.Refusals = append(report.Refusals, monitor.Refusal{Cause: cause, For: length})
 		values[api.MetricRefusing] = max(values[api.MetricRefusing], length.Seconds())
@@ -74,6 +75,14 @@ func (m *Sampler) Measure(ctx context.Context, occupancy monitor.Occupancy) *mon
 		}
 	}
 	return report
+}
+
+// memoryPercent returns api.MetricMemoryPercent. Holes have a limit of their own, at which jobs wait.
+func memoryPercent(b *adminapi.MemoryBudget) float64 {
+	if b.HolesLimit == 0 {
+		return float64(b.Percent())
+	}
+	return float64(max(b.Percent(), 100*b.Holes/b.HolesLimit))
 }
 
 // nodeMetrics returns the metrics of the process, its disk and its certificates.

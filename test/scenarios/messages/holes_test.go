@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/test/support/nodetest"
@@ -54,6 +55,12 @@ func TestJobWaitsForHolesAndAJobWithoutAFilterFreesThem(t *testing.T) {
 		require.NoError(t, err)
 		job := awaitJob(func(j client.Job) bool { return j.WaitReason != "" || j.Over() })
 		require.Regexp(t, "^holes, .* cancel the job and move all messages to another queue$", job.WaitReason)
+		alarmed := func() bool {
+			return slices.ContainsFunc(c.Node(1).Meta.Table().Alarms(), func(a *api.Alarm) bool {
+				return a.Rule == "memory-filling"
+			})
+		}
+		require.Eventually(t, alarmed, 20*time.Second, time.Second)
 		full := memory()
 		require.True(t, full.HolesFull())
 		require.Zero(t, full.Percent())
@@ -76,5 +83,6 @@ func TestJobWaitsForHolesAndAJobWithoutAFilterFreesThem(t *testing.T) {
 		rest := awaitJob(func(j client.Job) bool { return j.Over() })
 		require.EqualValues(t, 24_000, job.Moved+rest.Moved)
 		require.Eventually(t, func() bool { return memory().Holes == 0 }, time.Minute, time.Second)
+		require.Eventually(t, func() bool { return !alarmed() }, 2*time.Minute, time.Second)
 	})
 }
