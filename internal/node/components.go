@@ -201,7 +201,8 @@ func (n *Node) buildHosting() {
 		Storage: hosting.Storage{
 			SegmentSize: s.SegmentSize, CacheBytes: s.CacheBytes, FetchRate: s.FetchRate, ScrubRate: s.ScrubRate, ScrubPause: s.ScrubPause,
 			DirectWrites: s.DirectWrites, EraseDeadline: s.EraseDeadline, TraceBytes: o.Trace.MaxBytes, HasRoom: n.disk.HasRoom,
-			CheckSpace: n.disk.Check, Room: n.disk.UsableBytes, LeaderDirectWrites: s.LeaderDirectWrites,
+			CheckSpace: n.disk.Check, LeaderDirectWrites: s.LeaderDirectWrites,
+			Room: func() uint64 { return n.disk.LastRoom().Usable },
 		},
 		Replicas: n.sets, Network: n.network, Router: n.router, Meta: n.meta, QueueName: n.queueName, RunSearch: n.gate.RunSearch,
 		ReplayBudget:  budget,

@@ -26,8 +26,8 @@ type Settings struct {
 	// MaintainRate and ScrubRate limit file maintenance and scrubbing, in bytes per second. 0 means 64 MiB and 8 MiB. A
 	// negative ScrubRate disables scrubbing.
 	MaintainRate, ScrubRate int
-	// Room returns how many bytes the disk can take until it reaches the soft threshold. The replica calls it off the
-	// loop. If it is nil, any disk above that threshold has room.
+	// Room returns how many bytes the disk can take until it reaches the soft threshold. Any goroutine may call it, and
+	// it must not block. If it is nil, any disk above that threshold has room.
 	Room func() uint64
 	// DiskLoad is shared by the replicas on one disk. If it is nil, the replica has the disk to itself.
 	DiskLoad *disk.Load
@@ -69,6 +69,7 @@ type Maintainer struct {
 	damage      []store.Damage // Store.Damage after the latest turn; that call may wait for the disk
 	storeJobs   int            // jobs that store fetched messages
 	backupPause backupPause    // after a full disk has released the pin of a backup
+	nearlyFull  bool           // isNearlyFull at the latest tick
 }
 
 // New returns a Maintainer. Start must be called before any other method.
@@ -100,6 +101,7 @@ func (m *Maintainer) Start(index uint64, size int) {
 
 // Tick does the periodic work.
 func (m *Maintainer) Tick(now Now) {
+	m.nearlyFull = m.isNearlyFull()
 	m.scrub.tick(m, now)
 	m.eraser.tick(m, now)
 	m.sorter.tick(m, now)

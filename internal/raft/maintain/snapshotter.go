@@ -60,8 +60,11 @@ func (c *snapshotter) due(m *Maintainer, now Now) bool {
 		return false
 	}
 	every := m.SnapshotEvery * time.Duration(c.stretch(m))
-	if state.Space > disk.SpaceOK {
+	switch {
+	case state.Space > disk.SpaceOK:
 		every = min(m.SnapshotEvery, lowSpaceSnapshotInterval)
+	case m.nearlyFull && released(m.Machine) > c.released[0]:
+		every = min(m.SnapshotEvery, lowSpaceSnapshotInterval*time.Duration(c.stretch(m)))
 	}
 	waited := now.Mono-c.since >= every
 	switch {
