@@ -30,6 +30,8 @@ const (
 	maxFreezeSeconds = 60
 
 	defaultDiskSize = 256 << 20
+	// minXFSSize is the smallest size that mkfs.xfs accepts.
+	minXFSSize = 300 << 20
 )
 
 // DiskOptions configure a Disk.
@@ -40,9 +42,11 @@ type DiskOptions struct {
 	// flushed. Without a Device, all such writes survive.
 	Device bool
 	Seed   uint64 // seed for the effects of power cuts on the device; 0: a random seed, which is logged
+	// XFS replaces ext4. The disk then has at least minXFSSize bytes, and supports neither Inodes nor Abort.
+	XFS bool
 }
 
-// Disk is an ext4 file system in an image file. It is removed when the test ends.
+// Disk is an ext4 or XFS file system in an image file. It is removed when the test ends.
 type Disk struct {
 	Path   string  // where it is mounted
 	Device *Device // nil: the file system is in a plain file
@@ -61,6 +65,9 @@ func NewDisk(t testing.TB, o DiskOptions) *Disk {
 	if o.Size == 0 {
 		o.Size = defaultDiskSize
 	}
+	if o.XFS {
+		o.Size = max(o.Size, minXFSSize)
+	}
 	dir, err := os.MkdirTemp(diskDir(), "disk-")
 	require.NoError(t, err)
 	d := &Disk{Path: filepath.Join(dir, "disk"), t: t, image: filepath.Join(dir, "image")}
@@ -74,17 +81,26 @@ func NewDisk(t testing.TB, o DiskOptions) *Disk {
 	f, err := os.Create(d.image)
 	require.NoError(t, err)
 	require.NoError(t, errors.Join(f.Truncate(o.Size), f.Close()))
-	args := []string{"-q", "-F", "-m", "0", "-E", "lazy_itable_init=0,lazy_journal_init=0"}
-	if o.Inodes > 0 {
-		args = append(args, "-N", strconv.Itoa(o.Inodes))
+	if o.XFS {
+		require.Zero(t, o.Inodes, "XFS has no fixed number of inodes")
+		require.NoError(t, run("mkfs.xfs", "-q", d.image), "the package xfsprogs has this program")
+	} else {
+		require.NoError(t, makeExt4(d.image, o.Inodes))
 	}
-	require.NoError(t, run("mkfs.ext4", append(args, d.image)...))
 	if o.Device {
 		d.onDevice(o, filepath.Join(dir, "fuse"))
 	}
 	d.mount()
 	t.Cleanup(d.remove)
 	return d
+}
+
+func makeExt4(image string, inodes int) error {
+	args := []string{"-q", "-F", "-m", "0", "-E", "lazy_itable_init=0,lazy_journal_init=0"}
+	if inodes > 0 {
+		args = append(args, "-N", strconv.Itoa(inodes))
+	}
+	return run("mkfs.ext4", append(args, image)...)
 }
 
 // onDevice puts a Device between the image file and the mount.

@@ -21,6 +21,9 @@ import (
 // smallDisk is a disk size whose soft and hard free-space thresholds are 6.4 MiB and 3.2 MiB.
 const smallDisk = 128 << 20
 
+// smallThresholds continues the section "storage", and gives a larger disk the thresholds of smallDisk.
+var smallThresholds = fmt.Sprintf("  soft_free_bytes: %d\n", smallDisk/20)
+
 // The disks of a majority of nodes fill up. Sends are rejected with a specific error code, while receives and deletes keep working.
 // With no space left at all, deletes still work and a new leader can be elected. When space is free again, the cluster resumes by
 // itself.
@@ -48,7 +51,7 @@ func TestOneFullDisk(t *testing.T) {
 		t.Run(where, func(t *testing.T) {
 			const lasts = 5 * time.Second
 			rounds := cluster.Size(t, "CMQ_FULL_DISKS", 1)
-			config := smallFiles + fmt.Sprintf("  soft_free_bytes: %d\n", smallDisk/20) // the thresholds of smallDisk
+			config := smallFiles + smallThresholds
 			s := newScene(t, DiskOptions{Size: diskFor(time.Duration(rounds) * 2 * lasts)}, config)
 			ctx, cancel := context.WithCancel(t.Context())
 			g, wait := s.watchGaps(ctx, t)
@@ -148,12 +151,25 @@ func (s *scene) fillDisks(nodes []int) time.Duration {
 // Other files fill all disks to the last byte. Deletes must still work, and the nodes must reclaim the space of the deleted
 // messages, although that itself needs space for a snapshot and for the next log segments.
 func TestFullDisksAreFreedByDeletes(t *testing.T) {
-	t.Run("small segments", func(t *testing.T) { freeFullDisks(t, smallFiles) })
-	t.Run("default segments", func(t *testing.T) { freeFullDisks(t, "") })
+	o := DiskOptions{Size: smallDisk}
+	t.Run("small segments", func(t *testing.T) { freeFullDisks(t, newScene(t, o, smallFiles)) })
+	t.Run("default segments", func(t *testing.T) { freeFullDisks(t, newScene(t, o, "")) })
 }
 
-func freeFullDisks(t *testing.T, config string) {
-	s := newScene(t, DiskOptions{Size: smallDisk}, config)
+// XFS frees the space of a removed file later than ext4 does, and keeps other reserves.
+func TestFullDisksWithXFS(t *testing.T) {
+	onXFS := func(t *testing.T) *scene { return newScene(t, DiskOptions{XFS: true}, smallFiles+smallThresholds) }
+	t.Run("all disks fill", func(t *testing.T) {
+		s := onXFS(t)
+		s.fillDisks([]int{0, 1, 2})
+		s.drain()
+	})
+	t.Run("deletes free them", func(t *testing.T) { freeFullDisks(t, onXFS(t)) })
+	t.Run("a node starts", func(t *testing.T) { startOnAFullDisk(t, onXFS(t)) })
+	t.Run("space is freed before sends are refused", func(t *testing.T) { refillNearlyFullDisks(t, onXFS(t)) })
+}
+
+func freeFullDisks(t *testing.T, s *scene) {
 	s.load.StopSending()
 	backlog(t.Context(), t, s.l, s.queue, "more", 6000)
 	locked := s.lock(5000)
@@ -190,6 +206,27 @@ func freeFullDisks(t *testing.T, config string) {
 	s.drain()
 }
 
+// refillNearlyFullDisks consumes a backlog that leaves little room on the disks. Its space must be free again long
+// before the usual time for a snapshot, although the disks were never full. A second backlog then fits.
+func refillNearlyFullDisks(t *testing.T, s *scene) {
+	const messages, room = 20_000, 6 << 20
+	s.load.StopSending()
+	backlog(t.Context(), t, s.l, s.queue, "first", messages)
+	for _, d := range s.disks {
+		d.Fill(smallDisk/20 + room)
+	}
+	s.drain()
+	cluster.Elapse(6 * time.Second) // the time for three snapshots
+	for i := 0; i < messages/2; i += client.MaxBatch {
+		keys := make([]string, client.MaxBatch)
+		for k := range keys {
+			keys[k] = fmt.Sprint("second-", i+k)
+		}
+		require.NotErrorIs(t, s.l.Send(t.Context(), s.queue, keys, 1024), client.ErrDiskFull, "after %d messages", i)
+	}
+	s.drain()
+}
+
 // One disk is smaller than the others, and the stored messages no longer fit on it. The other nodes continue without that node. When
 // the queue is empty again, the node must free its own space, using the data that it gets from the others.
 func TestSmallerDisk(t *testing.T) {
@@ -220,7 +257,10 @@ func (s *scene) full(i int, want bool) error {
 // A node is killed and restarted while its disk is full, either past the thresholds or to the last byte. It must start, so that it
 // can receive the entries that free space. The other nodes keep serving.
 func TestStartOnAFullDisk(t *testing.T) {
-	s := newScene(t, DiskOptions{Size: smallDisk}, smallFiles)
+	startOnAFullDisk(t, newScene(t, DiskOptions{Size: smallDisk}, smallFiles))
+}
+
+func startOnAFullDisk(t *testing.T, s *scene) {
 	i := s.Leader(s.set).ID % 3
 	for _, leave := range []int64{5 << 20, 0} {
 		free := s.disks[i].Fill(leave)

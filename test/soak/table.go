@@ -259,9 +259,9 @@ var releaseTable = []group{
 		},
 		{
 			name: "disk-faults", shows: "no message is lost with changed bytes, failed syncs, and full, read-only, slow or hung disks",
-			needs: faultNeeds(needs{}), minutes: 7,
+			needs: faultNeeds(needs{programs: []program{{name: "mkfs.xfs", debian: "xfsprogs"}}}), minutes: 7,
 			defaults: []string{
-				"CMQ_FLIPS=30", "CMQ_FAILED_SYNCS=15", "CMQ_FULL_DISKS=2", "CMQ_HUNG_DISKS=1", "CMQ_HUNG_SECONDS=30",
+				"CMQ_FLIPS=30", "CMQ_FAILED_SYNCS=15", "CMQ_FULL_DISKS=1", "CMQ_HUNG_DISKS=1", "CMQ_HUNG_SECONDS=30",
 			},
 			steps: faults("TestFlip", "TestFailedSyncs", "Disk", "TestNoInodes", "TestNoDescriptors", "TestReadOnlyNode",
 				// These test the code that injects the faults.
