@@ -63,3 +63,22 @@ func TestRetentionContinuesAfterAPause(t *testing.T) {
 		require.Equal(t, late, violates(st, "I24"), at)
 	}
 }
+
+func TestRetentionOfASubscriptionLeavesOutThePauseThatItReports(t *testing.T) {
+	for name, row := range map[string]struct {
+		paused, reported time.Duration
+		late             bool
+	}{
+		"paused and reported": {paused: 10 * time.Minute, reported: 10 * time.Minute},
+		"not reported":        {paused: 10 * time.Minute, late: true},
+		"not paused":          {reported: 10 * time.Minute, late: true},
+	} {
+		st := newBuilder(Settings{Retention: time.Minute, Schedule: fastSchedule()})
+		sent := st.send(10*ms, "a")
+		if row.paused > 0 {
+			st.pause(time.Second, row.paused, true, OK)
+		}
+		st.receive(10*time.Minute+time.Second, sent, 0, 1).Messages[0].Uncounted = row.reported
+		require.Equal(t, row.late, violates(st, "I24"), name)
+	}
+}

@@ -26,9 +26,12 @@ func (c *checker) checkDelayAndRetention(m *message) {
 		longest += s.delay + c.jumpedAhead(0, d.op.Return)
 		if d.age() > longest+scanSlack {
 			longest += c.idleBeforeJumps(d.op.Queue, d.op.Return)
-			if q := c.queue(d.op.Queue); !q.pushes() { // a subscription shows the age without its pauses
-				longest += max(q.mayBePausedUntil(d.op.Return)-s.op.Call, 0)
+			q := c.queue(d.op.Queue)
+			paused := max(q.mayBePausedUntil(d.op.Return)-s.op.Call, 0)
+			if q.pushes() { // a subscription reports its pauses with the message
+				paused = min(paused, d.Uncounted)
 			}
+			longest += paused
 		}
 		if d.age() > longest+scanSlack {
 			c.violation("I24", "%s: message %d was delivered at the age of %v (receive %d); the retention is %v", d.op.Queue, d.ID, d.age(), d.op.ID, longest)
