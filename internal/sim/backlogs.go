@@ -45,5 +45,6 @@ func (p *replica) noticeSorting() {
 	if sorted := p.r.Status(p.node.now()).Sort.Sorted; sorted > p.sorted {
 		p.sorted = sorted
 		p.node.w.stats.hit("backlogs sorted")
+		p.node.hitIfCrowded("backlogs sorted")
 	}
 }

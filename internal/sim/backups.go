@@ -115,6 +115,7 @@ func (c *backupRun) end() {
 		w.violation("backup", "%v", c.failed)
 	default:
 		w.stats.hit("backups")
+		w.nodes[0].hitIfCrowded("backups")
 		c.ended = w.now
 		w.metadata.do(&meta.RecordBackup{Run: 1, Elapsed: (w.now - c.began).Milliseconds(), Scheduled: true})
 		for _, n := range w.nodes {

@@ -209,6 +209,7 @@ func (w *world) watchRepair(n *node) {
 		if n.damage.remaining == "" {
 			w.trace.logf(w.now, "node %d is whole again after %v", n.id, w.now-n.damage.since)
 			w.stats.hit("nodes healed")
+			n.hitIfCrowded("nodes healed")
 			n.damage = nil
 			return
 		}

@@ -102,6 +102,9 @@ func (w *world) makeFaults() {
 		if k.group == relocationGroup { // few seeds have relocations, so most of those get this fault
 			on = w.knobs.relocates && (on || f.rng.chance(50))
 		}
+		if w.knobs.crowdedDisks && k.name == "rot" { // so that repairs compete for the space too
+			on = true
+		}
 		if w.pair != nil {
 			on = w.pair.enables(&f, on)
 		}

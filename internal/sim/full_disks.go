@@ -36,6 +36,7 @@ func (m *machine) SetSpace(level set.Space) {
 func (m *machine) noteFullSet() {
 	if w := m.p.node.w; m.leads && m.space != set.SpaceOK {
 		w.history.FullAt = append(w.history.FullAt, w.now)
+		m.p.node.hitIfCrowded("sends refused")
 	}
 }
 

@@ -53,6 +53,7 @@ type knobs struct {
 	fanOut           bool // see fan_out.go
 	fanOutAwaitsLink bool // its first publish waits for the mirrors, whose first seeds may begin one by one
 	backlogs         bool // see backlogs.go
+	crowdedDisks     bool // see maintenance.go
 	releasesForks    bool // a promoted unit stops keeping the messages of its fork point before the old site reports
 
 	reportLacksRoom bool // see report_room.go
@@ -94,6 +95,7 @@ func newKnobs(cfg Config) knobs {
 	}
 	if !cfg.Sites && k.firstVoter == 0 && newStream(cfg.Seed, "backlogs").chance(10) {
 		k.forBacklogs()
+		k.maybeCrowdDisks(cfg)
 	}
 	k.trustRules = newStream(cfg.Seed, "trust rules").chance(50)
 	k.lowMemory = newStream(cfg.Seed, "low memory").chance(20)

@@ -204,6 +204,7 @@ func (w *world) maybeStartLoad() {
 		w.placement.decide()
 	}
 	w.planBackup()
+	w.crowdDisks()
 	w.pair.begin()
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/raft/disk"
-	"github.com/opencmq/cmq/internal/raft/maintain"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/site/reconcile"
 	"github.com/opencmq/cmq/internal/store"
@@ -50,9 +49,10 @@ type node struct {
 
 	slowFactor     int // multiplies the latency of the disk
 	diskFull       bool
-	diskSize       int64 // -1 means unlimited
-	syncFailing    bool  // a sync error is or was injected
-	crashCountdown int   // crash at this many disk operations from now; 0 means no crash is armed
+	diskSize       int64  // -1 means unlimited
+	room           uint64 // above the soft watermark, as watchSpace has last seen it
+	syncFailing    bool   // a sync error is or was injected
+	crashCountdown int    // crash at this many disk operations from now; 0 means no crash is armed
 	crashMode      vfs.CrashMode
 	crashOnSync    bool // only syncs count for crashCountdown
 	crashed        bool // the armed crash has happened
@@ -240,6 +240,7 @@ const spaceInterval = 100 * time.Millisecond
 // watchSpace periodically tells the replicas how full the disk is.
 func (n *node) watchSpace() {
 	level, free := n.checkSpace()
+	n.room = free - min(free, softFree)
 	for _, p := range n.replicas {
 		p.r.SetSpace(level)
 		p.r.SetFreeBytes(free)
@@ -279,10 +280,7 @@ func (n *node) host(id api.SetID, st *store.Store, newcomer bool) (err error) {
 	p.r, err = set.NewReplica(set.Config{
 		Set: id, Node: n.id, Incarnation: uint32(n.incarnation), Machine: p.m, Store: st, Logger: n.logger(),
 		Replicas: n.w.holders(id), Newcomer: newcomer, SavedVote: n.removedVotes[id], CheckSpace: n.checkSpace,
-		Maintenance: maintain.Settings{
-			SnapshotBytes: n.w.knobs.snapshotBytes, SnapshotEvery: n.w.knobs.snapshotEvery,
-			ScrubPause: 30 * time.Second, EraseDeadline: n.w.cfg.eraseDeadline(), DiskLoad: n.diskLoad,
-		},
+		Maintenance: n.maintenanceSettings(),
 	})
 	if err != nil {
 		return err

@@ -32,6 +32,7 @@ type replica struct {
 	fenced          bool          // its disk was last seen to mark its state as wrong
 	lastMembersPoll time.Duration // by the monotonic clock
 	sorted          int64         // see noticeSorting
+	scrubs          uint64        // see noticeScrubbing
 	removed         bool          // the node has removed it
 
 	wasLeader bool // it was the leader at the last check
@@ -144,6 +145,7 @@ func (p *replica) finish(j *disk.Job) {
 	if j.Class == disk.Maintenance {
 		p.noticeSorting()
 	}
+	p.noticeScrubbing()
 	p.drive()
 }
 

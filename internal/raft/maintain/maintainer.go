@@ -33,6 +33,8 @@ type Settings struct {
 	DiskLoad *disk.Load
 	// ScrubPause is how long to wait after all files have been checked; 0 means 10 minutes.
 	ScrubPause time.Duration
+	// ScanPause is the time from one scan of all live messages to the next; 0 means a day.
+	ScanPause time.Duration
 	// EraseDeadline is the longest time for which deleted data may stay in the files, if Machine is Erasable; 0 means
 	// no limit.
 	EraseDeadline time.Duration
@@ -79,6 +81,7 @@ func New(cfg Config) *Maintainer {
 	cfg.MaintainRate = cmp.Or(cfg.MaintainRate, 64<<20)
 	cfg.ScrubRate = cmp.Or(cfg.ScrubRate, 8<<20)
 	cfg.ScrubPause = cmp.Or(cfg.ScrubPause, 10*time.Minute)
+	cfg.ScanPause = cmp.Or(cfg.ScanPause, dailyScanPause)
 	cfg.DiskLoad = cmp.Or(cfg.DiskLoad, new(disk.Load))
 	cfg.MaxMissing = cmp.Or(cfg.MaxMissing, 16<<10)
 	m := &Maintainer{Config: cfg, eraser: newEraser(&cfg)}

@@ -44,7 +44,7 @@ func (c *completer) recordRange(scan *rangeScan) {
 	}
 }
 
-// dailyScanPause is the time from one scan of all live messages to the next.
+// dailyScanPause is the default of Settings.ScanPause.
 const dailyScanPause = 24 * time.Hour
 
 // dailyScan checks all live messages of a complete replica, in case a bug has lost one without a change of files. It
@@ -57,7 +57,7 @@ type dailyScan struct {
 
 func (c *completer) dailyScanDue(m *Maintainer, now Now) bool {
 	if c.daily.at == 0 {
-		c.daily.at = now.Mono + dailyScanPause
+		c.daily.at = now.Mono + m.ScanPause
 	}
 	return now.Mono >= max(c.daily.at, c.retryAt) && m.Loop.State().Intact() && m.Completeness().Complete()
 }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// scrubFirst is the delay before the first scrub.
+	// scrubFirst is the delay before the first scrub, unless ScrubPause is shorter.
 	scrubFirst = 10 * time.Second
 	// maxDamaged is the maximum number of archive files queued for repair.
 	maxDamaged = 16
@@ -99,7 +99,7 @@ func (s *scrubber) startSoon() { s.early = true }
 
 func (s *scrubber) tick(m *Maintainer, now Now) {
 	if s.next == 0 {
-		s.next = now.Mono + scrubFirst
+		s.next = now.Mono + min(scrubFirst, m.ScrubPause)
 	}
 	if !m.Loop.State().InRaft || m.Loop.State().Failed {
 		return
