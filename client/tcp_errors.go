@@ -59,12 +59,12 @@ func refusal(action string, module int32, text string) *Error {
 	return &Error{Code: codeOf(module), Module: int(module), Message: text, Action: action}
 }
 
-// codeOf returns the code that the HTTP protocol pairs with a module code, or 0 if it is unknown. TCP responses have only the module
-// code.
+// codeOf returns the code that the HTTP protocol pairs with a module code, or 0 if it is unknown. TCP responses have
+// only the module code.
 func codeOf(module int32) int {
 	switch module {
-	case 10000, 10010, 10020, 10110, 10120, 10350, 10360, 10370, 10380, 10390, 10430, 10461, 10590, 10691, 10692, 10700, 10720,
-		11430, 11440, 11450, 11480, 11600:
+	case 10000, 10010, 10020, 10110, 10120, 10350, 10360, 10370, 10380, 10390, 10430, 10461, 10590, 10691, 10692,
+		10700, 10720, 11430, 11440, 11450, 11480, 11600:
 		return 4000
 	case 10030, 10031, 10032, 10080, 10270, 11200:
 		return 4100

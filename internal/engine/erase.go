@@ -13,7 +13,8 @@ func (m *Machine) TakeDeletions() maintain.Deletions {
 	d := m.deletions
 	imported := m.cfg.Traces != nil && m.cfg.Traces.TakeImportedReasons()
 	d.Any = d.Any || imported || !m.watchesDeletions
-	m.deletions, m.watchesDeletions = maintain.Deletions{}, true
+	m.deletions = maintain.Deletions{}
+	m.watchesDeletions = true
 	return d
 }
 

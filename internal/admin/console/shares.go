@@ -32,7 +32,9 @@ func (v *pageRequest) changeShare(a *accessHead) error {
 	}
 	command := "cmq share remove " + shellQuote(name) + formatFlags("with", share.With, "account", share.Owner)
 	if v.formValue("kind") == "topic" {
-		share.Queue, share.Topic, command = "", name, command+" --topic"
+		share.Queue = ""
+		share.Topic = name
+		command += " --topic"
 	}
 	if v.formValue("do") == "unshare" {
 		c, err := v.shareRemoval(&share, command)

@@ -205,7 +205,8 @@ func (v *pageRequest) changeKey(a *accessHead, do string) error {
 	id := v.formValue("id")
 	c := v.deletion(id, v.t("key.refusedAbout"), "cmq key "+shellQuote(do)+" "+shellQuote(id))
 	if do == "disable" {
-		c.Title, c.Button = v.t("title.disableKey", id), v.t("access.disable")
+		c.Title = v.t("title.disableKey", id)
+		c.Button = v.t("access.disable")
 	} else {
 		c.Type = id
 	}

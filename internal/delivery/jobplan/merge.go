@@ -125,7 +125,10 @@ func (r *Run) readStream(in streamPart) Step {
 	r.phase, r.merge.reading = comparing, in
 	ask := r.others.partIn(in.shard.ID).Spec.Filter
 	ask.Max = smallStep
-	ask.State, ask.Back, ask.GroupID, ask.From = api.StateAll, false, &in.group, r.merge.resume[in]
+	ask.State = api.StateAll
+	ask.Back = false
+	ask.GroupID = &in.group
+	ask.From = r.merge.resume[in]
 	return Step{Set: in.shard.Set, Request: api.Request{Shard: in.shard.ID, Call: &ask}}
 }
 

@@ -38,7 +38,9 @@ func (m *jobRunner) eachMatchIn(ctx context.Context, c *client.Client, q *client
 		states = waitingStates
 	}
 	o := m.PeekOptions
-	o.State, o.MaxBody, o.Max = state, (maxBodyChars+1)*utf8.UTFMax, client.MaxWide
+	o.State = state
+	o.MaxBody = (maxBodyChars + 1) * utf8.UTFMax
+	o.Max = client.MaxWide
 	o.SkipDeleted = true
 	listing := client.NewListing(&o)
 	for more := true; more; {
