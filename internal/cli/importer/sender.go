@@ -15,7 +15,6 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api/sentence"
 	"github.com/opencmq/cmq/internal/cli/advice"
-	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
@@ -95,14 +94,7 @@ func (s *sender) sendWithProgress(ctx context.Context, from *openedInput, sent f
 	s.progress = s.config.newProgress(from.messages, sent)
 	s.quiet = s.progress.to != nil && output.IsTerminal(s.config.Stdout) && !s.config.JSON
 	defer s.progress.clear()
-	return interrupt.CatchBrokenPipe(func() error {
-		err := s.sendAll(ctx, from)
-		if interrupt.IsBrokenPipe(err) { // the command then ends silently, but the rest of the input is unsent
-			s.progress.clear()
-			fmt.Fprintln(s.config.Stderr, "cmq:", err)
-		}
-		return err
-	})
+	return s.sendAll(ctx, from)
 }
 
 // resume sends a file with a bookmark, and continues where an earlier run has stopped.

@@ -63,7 +63,9 @@ func Publish(a *app.App) *cobra.Command {
 			t := c.Topic(args[0])
 			warnAboutPublish(ctx, a, t, &o)
 			config := importConfig(a, shownIDs(ctx, a, c, api.MsgID.TopicUUID))
-			return importer.PublishToTopic(ctx, config, t, args[1:], &in, defaults)
+			return reportBrokenPipe(a, func() error {
+				return importer.PublishToTopic(ctx, config, t, args[1:], &in, defaults)
+			})
 		})
 	}
 	return cmd

@@ -3,6 +3,7 @@ package messagecmd
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
 	"github.com/opencmq/cmq/internal/cli/importer"
+	"github.com/opencmq/cmq/internal/cli/interrupt"
 )
 
 // Send builds cmq send.
@@ -59,10 +61,23 @@ func Send(a *app.App) *cobra.Command {
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			config := importConfig(a, shownIDs(ctx, a, c, api.MsgID.UUID))
-			return importer.SendToQueue(ctx, config, c.Queue(args[0]), args[1:], &in, defaults)
+			return reportBrokenPipe(a, func() error {
+				return importer.SendToQueue(ctx, config, c.Queue(args[0]), args[1:], &in, defaults)
+			})
 		})
 	}
 	return cmd
+}
+
+// reportBrokenPipe runs an import. A broken pipe ends other commands silently, but here it leaves input unsent.
+func reportBrokenPipe(a *app.App, run func() error) error {
+	return interrupt.CatchBrokenPipe(func() error {
+		err := run()
+		if interrupt.IsBrokenPipe(err) {
+			fmt.Fprintln(a.Stderr, "cmq:", err)
+		}
+		return err
+	})
 }
 
 // importConfig connects the importer to the command's standard streams.
