@@ -62,7 +62,7 @@ func TestHiddenDeadLetterQueueHasNoLinkAndAPlainRefusal(t *testing.T) {
 	s := open(t).signInWithBothKeys()
 	s.postAccepted("new-queue", "name", "dead")
 	s.postAccepted("new-queue", "name", "payments", "deadLetter", "dead", "receives", "3")
-	require.Contains(t, s.page("access"), "If you fill in only one, the other kind gets no access.")
+	require.Contains(t, s.page("access"), "If you name only queues, the user gets no access to topics")
 	s.postAccepted("access", "do", "colleague", "user", "mgr", "policy", "manager", "queue", "payments")
 	manager := s.signedInAs(s.newKey(`,"user":"mgr"`))
 	for _, tab := range []string{"", "/dead-letters", "/messages?search=x"} {
@@ -157,7 +157,7 @@ func TestSharedQueueWithALongNameIsAcceptedAndItsDeletionNamesThePartner(t *test
 		owner.page("queue/" + name + "/delete"), owner.postAccepted("queues", "do", "delete", "queue", name),
 	} {
 		require.Contains(t, review, "The account partner uses "+name)
-		require.Contains(t, review, "stay in dead. They can then be moved, but no longer redriven.")
+		require.Contains(t, review, "stay in dead. You can still move them to another queue")
 	}
 }
 
@@ -205,7 +205,7 @@ func TestReviewOfAQuotaSaysWhatStops(t *testing.T) {
 	review := func(queues, messages string) string {
 		return s.postAccepted("access/quotas", "queues", queues, "messages", messages)
 	}
-	require.Eventually(t, func() bool { return strings.Contains(review("1", "5"), "it had at least 8.") },
+	require.Eventually(t, func() bool { return strings.Contains(review("1", "5"), "has at least 8 messages") },
 		waitTimeout, 100*time.Millisecond)
 	require.Contains(t, review("1", "5"), "unable to create queues")
 	require.NotRegexp(t, "unable to create|at once", review("2", "9"))
@@ -229,7 +229,7 @@ func TestReviewOfFailedMessagesListsThemWhenItAsksAgain(t *testing.T) {
 	s := openFurnished(t)
 	const at = "topic/t/subscription/s/failed-messages"
 	review := s.postAccepted(at, "do", "delete")
-	require.Contains(t, review, "may also take messages that fail after this review")
+	require.Contains(t, review, "may also redrive or delete messages that fail after this review")
 	status, again := s.submit(review, at, "confirm", "", "reviewed.count", "0")
 	require.Equal(t, http.StatusConflict, status)
 	require.Contains(t, again, s.messages["failed"])

@@ -18,7 +18,7 @@ func TestReceiveSaysWhatHappensToTheMessageAndReleaseMakesItReady(t *testing.T) 
 		says     string
 	}{
 		{"plain", nil, "it becomes ready again in"},
-		{"last", []string{"deadLetter", "dead", "receives", "1"}, "it moves to the dead-letter queue in"},
+		{"last", []string{"deadLetter", "dead", "receives", "1"}, "it then moves to the dead-letter queue"},
 		{"slow", []string{"retryDelaySeconds", "10m"}, "stays hidden for a retry delay of at least 10 min"},
 	} {
 		s.postAccepted("new-queue", append(c.settings, "name", c.queue, "visibilityTimeout", "1h")...)
@@ -33,9 +33,9 @@ func TestReceiveSaysWhatHappensToTheMessageAndReleaseMakesItReady(t *testing.T) 
 		if c.queue == "last" {
 			s.postAccepted(at)
 			page := s.page("queue/last/message/" + id)
-			require.Contains(t, page, "It moves to the dead-letter queue in")
+			require.Contains(t, page, "It then moves to the dead-letter queue")
 			require.NotRegexp(t, "ready again|>ready in|Make ready now", page)
-			require.Contains(t, s.page("queue/last/messages?state=locked"), ">dead letter in")
+			require.Contains(t, s.page("queue/last/messages?state=locked"), ">becomes a dead letter in")
 		}
 	}
 }
