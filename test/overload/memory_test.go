@@ -203,9 +203,7 @@ func (s *overloadScene) overload(t *testing.T, atLeader bool, size int, protocol
 	t.Logf("%d connections at node %d: peaks %v MiB; %d sends accepted, %d throttled, %d failed; consumed %d and %d",
 		len(senders), target.ID, peaks, counts.accepted.Load(), counts.throttled.Load(), counts.failed.Load(),
 		consumed[0].Load(), consumed[1].Load())
-	if failure := counts.failure.Load(); failure != nil {
-		t.Logf("the latest failed send: %v", failure)
-	}
+	assert.Zero(t, counts.failed.Load(), "sends must wait or be throttled; first failure: %v", counts.failure.Load())
 }
 
 // workMessages is the number of messages that wait for each consumer when a flood begins.
@@ -264,7 +262,7 @@ func connectAll(t *testing.T, senders []*floodSender) {
 // floodCounts has the outcomes of the sends of a flood.
 type floodCounts struct {
 	accepted, throttled, failed atomic.Int64
-	failure                     atomic.Value // the text of the latest
+	failure                     atomic.Value // the text of the first, which may have caused the others
 }
 
 // floodSender repeats one request on one connection.
@@ -330,7 +328,7 @@ func (f *floodSender) run(ctx context.Context) {
 			f.counts.throttled.Add(1)
 		case ctx.Err() == nil:
 			f.counts.failed.Add(1)
-			f.counts.failure.Store(err.Error())
+			f.counts.failure.CompareAndSwap(nil, err.Error())
 		}
 		if err != nil || closes {
 			f.disconnect()
