@@ -24,6 +24,7 @@ type Entry struct {
 	seq        uint64 // its position in the ledger
 	conflict   string // why its keys forbid a restore; see checkKeys
 	unverified bool   // its keys may conflict with a message that is gone
+	released   bool   // a site had the message, and has freed its record; only a reader sets this
 }
 
 const causeUncertain api.Cause = "uncertain"

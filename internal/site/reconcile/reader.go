@@ -38,7 +38,10 @@ func (r reader) readFirst(ctx context.Context, spans []api.Span, visit func(*Ent
 		return 0, err
 	}
 	if len(entries) == 0 {
-		return count(spans), r.readMissing(ctx, spans, visit)
+		return count(spans), r.readMissing(ctx, spans, func(l *Entry) error {
+			l.released = l.released || has(released, l.At.Lane, l.At.Seq)
+			return visit(l)
+		})
 	}
 	prefix, missing := answeredPrefix(spans, entries, released)
 	if len(prefix) == 0 {
@@ -49,6 +52,7 @@ func (r reader) readFirst(ctx context.Context, spans []api.Span, visit func(*Ent
 		for prefix[next] != nil {
 			next++
 		}
+		l.released = true
 		prefix[next] = l
 		return nil
 	})

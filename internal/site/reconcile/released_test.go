@@ -123,9 +123,9 @@ func TestReportAfterAReleaseHasEveryMissingMessageAndCountsTheLostIDs(t *testing
 	require.Equal(t, []string{"only there"}, dest.consume(pay, 10))
 }
 
-// A delayed message gets a new position when it joins its group or gets another delay. Only its id shows that both
-// positions are one message. A restore skips it only if the new site has also given it a new position.
-func TestDelayedMessageWithoutAnIDIsListedTwiceAndCounted(t *testing.T) {
+// A delayed message gets a new position when it joins its group or gets another delay. Without traces, only its id
+// shows that both positions are one message. A restore skips it only if the new site has also moved it.
+func TestUntracedDelayedMessageWithoutAnIDIsListedTwiceAndCounted(t *testing.T) {
 	for name, c := range map[string]struct {
 		group    string
 		restored []string
@@ -152,6 +152,7 @@ func TestDelayedMessageWithoutAnIDIsListedTwiceAndCounted(t *testing.T) {
 			old.pass(3 * time.Second)
 			old.compactedUpTo = atFork
 			require.Equal(t, []string{"delayed"}, dest.consume(pay, 1))
+			old.untraced = true
 			old.comeBack()
 
 			page, err := Page(t.Context(), dest.settler(), new(api.Reconcile))
@@ -165,6 +166,31 @@ func TestDelayedMessageWithoutAnIDIsListedTwiceAndCounted(t *testing.T) {
 			require.Equal(t, c.restored, dest.consume(pay, 10))
 		})
 	}
+}
+
+// The old site changes the delays of two messages. Only the one that it has stored after the fork point is restored.
+func TestTracesShowWhichRescheduledMessageBothSitesHad(t *testing.T) {
+	old, dest := twoSites(t)
+	old.open(pay, attributes())
+	old.do(pay, &api.Send{Bodies: bodies("both"), Delay: time.Second})
+	old.partition(true)
+	dest.promote(18, pay)
+	dest.releaseFork()
+	atFork := uint64(len(old.log))
+	old.do(pay, &api.Send{Bodies: bodies("only"), Delay: time.Second})
+	all := &api.ReadForReport{From: new(api.Position)}
+	seen, reply, err := payload[api.PeekResult](t.Context(), old.Here, pay, all)
+	require.NoError(t, err)
+	require.Len(t, seen.Messages, 2)
+	old.do(pay, new(api.ChangeDelay).At(seen.Messages, reply.Messages))
+	old.pass(3 * time.Second)
+	old.compactedUpTo = atFork
+	require.Equal(t, []string{"both"}, dest.consume(pay, 1))
+	old.comeBack()
+
+	require.True(t, slices.ContainsFunc(dest.entries(), func(l api.ReportEntryWithMessage) bool { return l.LacksID() }))
+	dest.pages(api.Reconcile{Settle: api.Restored})
+	require.Equal(t, []string{"only"}, dest.consume(pay, 10))
 }
 
 func TestReleasedPositionsNeedNoRequestsOfTheirOwn(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/event"
 )
 
 // A delayed message gets a new position when it joins its group or gets another delay. The report treats all its positions as one
@@ -27,7 +28,10 @@ func (s *shardReporter) findRequeuedAtFork(ctx context.Context) error {
 	}
 	delayed := slices.DeleteFunc(slices.Clone(s.Left), func(p api.Span) bool { return api.DueTimeOf(p.Lane) == 0 })
 	r := reader{at: s.base.at, other: s.base.other, brief: true, unit: s.base.PlacementUnit, shard: s.id}
-	return r.read(ctx, delayed, func(l *Entry) error {
+	var released, lost bool // of the messages without an id
+	err := r.read(ctx, delayed, func(l *Entry) error {
+		released = released || (l.ID == 0 && l.released)
+		lost = lost || (l.ID == 0 && !l.released)
 		m, traced := s.requeued[l.ID]
 		if l.ID != 0 && (traced || s.oldSiteState(l.At.Lane, l.At.Seq) == "") {
 			m.atFork = true
@@ -35,6 +39,40 @@ func (s *shardReporter) findRequeuedAtFork(ctx context.Context) error {
 		}
 		return nil
 	})
+	if err != nil || !released || lost { // the new position may have the only copy of a lost message
+		return err
+	}
+	return s.inferRequeuedAtFork(ctx)
+}
+
+// inferRequeuedAtFork sets atFork without the ids of the fork point: a message that was requeued after the fork point,
+// but not stored after it, was there before. Only complete traces show that.
+func (s *shardReporter) inferRequeuedAtFork(ctx context.Context) error {
+	if s.done != s.Placed-count(s.New) || s.predatesLink || s.rewound || s.hidden > 0 {
+		return nil
+	}
+	stored := map[api.MsgID]bool{}
+	err := s.events(ctx, func(e *event.Timed) error {
+		if !e.Kind.Places() || e.Kind == event.Requeued {
+			return nil
+		}
+		for i := range e.N {
+			if id := e.ID + api.MsgID(i); s.requeued[id].known && !s.fork.Knows(e.Lane, e.Seq+i) {
+				stored[id] = true
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for id, m := range s.requeued {
+		if m.known && !stored[id] && !s.fork.Knows(m.last.Lane, m.last.Seq) {
+			m.atFork = true
+			s.requeued[id] = m
+		}
+	}
+	return nil
 }
 
 // followToOldSite records the position of a message that is still at the old site, and reports whether it was delayed at the fork point.
