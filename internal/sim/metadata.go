@@ -191,7 +191,11 @@ func (m *metadata) addSecondShard(q *queue) {
 // change gives the queue's record a new version, with the attributes in q.attrs.
 func (m *metadata) change(q *queue) {
 	other := int64(api.DefaultQueueAttributes().VisibilityTimeout / time.Second) // differs from every value that a run uses
-	q.version = m.must(&meta.SetQueue{Owner: owner, Name: q.subject.Name, Settings: api.QueueSettings{VisibilityTimeout: &other}}).Queue.Version
+	settings := api.QueueSettings{VisibilityTimeout: &other}
+	if window := q.attrs.Dedup.Window; window > 0 && window < time.Second { // a restored record has whole seconds
+		settings.DedupWindowSeconds = new(int64(1))
+	}
+	q.version = m.must(&meta.SetQueue{Owner: owner, Name: q.subject.Name, Settings: settings}).Queue.Version
 	m.patchRecord(q)
 }
 
