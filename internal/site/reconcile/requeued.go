@@ -48,31 +48,44 @@ func (s *shardReporter) findRequeuedAtFork(ctx context.Context) error {
 // inferRequeuedAtFork sets atFork without the ids of the fork point: a message that was requeued after the fork point,
 // but not stored after it, was there before. Only complete traces show that.
 func (s *shardReporter) inferRequeuedAtFork(ctx context.Context) error {
-	if s.done != s.Placed-count(s.New) || s.predatesLink || s.rewound || s.hidden > 0 {
+	if s.predatesLink || s.rewound || s.hidden > 0 {
 		return nil
 	}
+	var removed uint64 // positions that were given after the fork point, and are now empty
 	stored := map[api.MsgID]bool{}
 	err := s.events(ctx, func(e *event.Timed) error {
-		if !e.Kind.Places() || e.Kind == event.Requeued {
-			return nil
-		}
-		for i := range e.N {
-			if id := e.ID + api.MsgID(i); s.requeued[id].known && !s.fork.Knows(e.Lane, e.Seq+i) {
+		for i := uint64(0); e.Kind.Places() && i < e.N; i++ {
+			if !s.isAfterFork(e.Lane, e.Seq+i) {
+				continue
+			}
+			if !has(s.New, e.Lane, e.Seq+i) {
+				removed++
+			}
+			if id := e.ID + api.MsgID(i); e.Kind != event.Requeued && s.requeued[id].known {
 				stored[id] = true
 			}
 		}
 		return nil
 	})
-	if err != nil {
+	if err != nil || removed != s.Placed-count(s.New) {
 		return err
 	}
 	for id, m := range s.requeued {
-		if m.known && !stored[id] && !s.fork.Knows(m.last.Lane, m.last.Seq) {
+		if m.known && !stored[id] && s.isAfterFork(m.last.Lane, m.last.Seq) {
 			m.atFork = true
 			s.requeued[id] = m
 		}
 	}
 	return nil
+}
+
+// isAfterFork reports whether a position was given after the fork point. The fork snapshot lacks the lanes that had
+// become empty, but a new lane begins above all earlier positions.
+func (s *shardReporter) isAfterFork(lane int64, seq uint64) bool {
+	if info, exists := s.fork.Lane(lane); exists {
+		return seq >= info.Tail
+	}
+	return seq >= s.fork.Placed()
 }
 
 // followToOldSite records the position of a message that is still at the old site, and reports whether it was delayed at the fork point.
