@@ -213,17 +213,20 @@ func (h *guardedReply) onResult(r *Result, err error) {
 // source repeats it with the same transfer numbers.
 func (h *guardedReply) confirmShares(shares []api.Share) {
 	reply := &h.result.Reply
-	var stored []int
+	// A queue that is sharded by key gets up to thousands of shares from one source, which all require the same.
+	type path struct{ from, to api.ShardID }
+	places := make(map[path]int) // in required
 	var required [][]mirroring.RequiredChange
-	for i := range shares {
-		if reply.Errors[i] == nil {
-			stored = append(stored, i)
-			required = append(required, h.guard.mirrors.Required(shares[i].Shard, shares[i].From))
+	for i, share := range shares {
+		p := path{share.From, share.Shard}
+		if _, known := places[p]; !known && reply.Errors[i] == nil {
+			places[p] = len(required)
+			required = append(required, h.guard.mirrors.Required(share.Shard, share.From))
 		}
 	}
 	h.guard.mirrors.ConfirmShares(required, func(confirmed []bool) {
-		for k, i := range stored {
-			if !confirmed[k] {
+		for i, share := range shares {
+			if reply.Errors[i] == nil && !confirmed[places[path{share.From, share.Shard}]] {
 				reply.Errors[i], reply.NextTransfers[i] = api.ErrSiteDown, 0
 			}
 		}

@@ -23,6 +23,7 @@ type fakeLink struct {
 	standalone, fenced bool
 	source             api.SiteMode
 	sourceDegraded     bool
+	sourceCalls        int
 	from               *rig
 	waiting            []func(lost bool)
 	bytes              int
@@ -42,6 +43,7 @@ func (w *fakeLink) ModeOf(api.ShardID) api.SiteMode { return w.source }
 func (w *fakeLink) ReportRollback(api.ShardID)      { w.rolledBack = true }
 
 func (w *fakeLink) ControlSource(_ api.ShardID, step api.MirrorStep, done func(*api.MirrorStatus)) {
+	w.sourceCalls++
 	w.from.background = append(w.from.background, func() {
 		w.sourceDegraded = w.sourceDegraded || step == api.MirrorDegrade
 		done(&api.MirrorStatus{Role: api.MirrorActive, Mode: w.source, Degraded: w.sourceDegraded})

@@ -45,6 +45,25 @@ func TestDegradedSourceIsReleasedAtOnce(t *testing.T) {
 	require.EqualValues(t, 1, p.a.do(deadLetter(0)).NextTransfer)
 }
 
+// A queue that is sharded by key gets a share for each run of messages, all from one source.
+func TestSourceOfManySharesIsAskedOnce(t *testing.T) {
+	p := twoSites(t, api.SiteAsync, nil)
+	p.a.wire.source = api.SiteDegrade
+	p.a.wire.sourceDegraded = true
+	p.partition(true)
+	call := new(api.Spread)
+	for i := range uint64(100) {
+		call.IDs = append(call.IDs, api.NewMsgID(5, 10+i, 0))
+		call.Bodies = append(call.Bodies, []byte("published"))
+		share := api.Share{Shard: testShard, From: api.QueueID(20).Shard(0), Base: 2 * i, Number: 2 * i}
+		share.Indexes = []uint16{uint16(i)}
+		call.Shares = append(call.Shares, share)
+	}
+	require.Equal(t, make([]*api.Error, 100), p.a.do(api.Request{Call: call}).Errors)
+	require.EqualValues(t, 100, p.a.status().Active)
+	require.Equal(t, 1, p.a.wire.sourceCalls)
+}
+
 // The mirror of such a unit believes that it has every acknowledged write, and could be promoted without a witness.
 func TestUnitThatHasJustLeftWaitModeCannotBeToldToDegrade(t *testing.T) {
 	p := twoSites(t, api.SiteWait, nil)
