@@ -400,7 +400,7 @@ func TestOneTroubledOutboxDelaysNoneOfEightOthers(t *testing.T) {
 		"on a lost set":  func(b *box) { b.set, b.held = 9, true },
 		"slow to forget": func(b *box) { b.forgets = 5 * time.Second },
 		"far behind": func(b *box) {
-			for i := range 200_000 {
+			for i := range 200 * api.MaxSlots {
 				b.list = append(b.list, api.NewMsgID(newsSet, uint64(1+i), 0))
 			}
 		},

@@ -183,7 +183,7 @@ func TestDeletedQueueIsNotTheSource(t *testing.T) {
 func TestBacklogMovesInGrowingBatches(t *testing.T) {
 	for _, set := range []api.SetID{2, 7} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &sets{outbox: true, dead: many(3100), set: set}
+			s := &sets{outbox: true, dead: many(9000), set: set}
 			var arrived []int
 			s.after = func(k api.Kind) error {
 				if k == api.KindSpread || k == api.KindMove {
@@ -195,8 +195,8 @@ func TestBacklogMovesInGrowingBatches(t *testing.T) {
 			m.Notify(7, source, s.topic())
 			m.wait(t)
 			m.Close()
-			require.Equal(t, many(3100), s.arrived)
-			require.Equal(t, []int{64, 192, 448, 960, 1984, 3008, 3100}, arrived)
+			require.Equal(t, many(9000), s.arrived)
+			require.Equal(t, []int{64, 192, 448, 960, 1984, 4032, 8128, 9000}, arrived)
 		})
 	}
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// maxSpread limits the messages in one Spread request. An entry can hold api.MaxSlots.
-const maxSpread = 1024
+// maxSpread limits the messages in one Spread request to those of a full entry. An outbox needs two commits for a
+// request, so with fewer it falls behind a Producer, which can fill half an entry in each commit.
+const maxSpread = api.MaxSlots
 
 // Offer is the messages that an outbox has for a queue that needs copies of them, usually because it is on another set.
 type Offer struct {
