@@ -77,7 +77,7 @@ func TestInvalidFieldsAreRefused(t *testing.T) {
 	one := func(members string) MessageFields { return MessageFields{Attributes: JSONText("[{" + members + "}]")} }
 	for want, fields := range map[string]MessageFields{
 		"must be a JSON list":        {Attributes: `{}`},
-		"more than one JSON value":   {Attributes: `[] []`},
+		"after top-level value":      {Attributes: `[] []`},
 		`unknown field "text"`:       one(`"name":"a","type":"String","text":"x"`),
 		"both value and valueBase64": one(`"name":"a","type":"String","value":"x","valueBase64":"eA=="`),
 		"must have a name":           one(`"name":"a b","type":"String"`),

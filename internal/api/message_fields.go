@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"slices"
 	"strconv"
 )
@@ -144,24 +145,16 @@ func (m *MessageAttributes) setSystem(text JSONText) *Error {
 
 // CompactJSON is Payload without the escapes for HTML, which could make a large attribute six times as long.
 func CompactJSON(v any) []byte {
-	var b bytes.Buffer
-	encoder := json.NewEncoder(&b)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(v); err != nil {
+	text, err := jsonv2.Marshal(v, compactly)
+	if err != nil {
 		panic("BUG: " + err.Error())
 	}
-	return bytes.TrimSpace(b.Bytes())
+	return text
 }
 
+var compactly = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.EscapeForHTML(false))
+
 // unmarshalStrictly is json.Unmarshal that refuses an unknown member, whose value would be lost.
-func unmarshalStrictly(text []byte, v any) error {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(v); err != nil {
-		return err
-	}
-	if len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0 {
-		return errors.New("more than one JSON value")
-	}
-	return nil
-}
+func unmarshalStrictly(text []byte, v any) error { return jsonv2.Unmarshal(text, v, strictly) }
+
+var strictly = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true))

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/base/codec"
 )
@@ -87,7 +88,8 @@ func (m *MessageAttributes) Pack() PackedAttributes {
 	for _, entry := range m.textEntries() {
 		size += len(*entry.value)
 	}
-	if size == 0 && m.Sequence == 0 && m.Priority == PriorityNormal {
+	isNoString := func(a TypedAttribute) bool { return a.Type != "String" }
+	if size == 0 && m.Sequence == 0 && m.Priority == PriorityNormal && !slices.ContainsFunc(m.Typed, isNoString) {
 		if headers, complete := m.asHeaders(); complete {
 			return packHeaders(headers)
 		}

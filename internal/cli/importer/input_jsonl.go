@@ -3,6 +3,7 @@ package importer
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"iter"
@@ -21,6 +22,7 @@ type jsonLinesSource struct {
 	lineReader
 	defaults inputMessage
 	topic    bool
+	decoder  jsontext.Decoder // is reused for each line
 }
 
 func (o *jsonLinesSource) next() (inputMessage, error) {
@@ -60,7 +62,7 @@ func (o *jsonLinesSource) parse(r *inputMessage, text []byte) error {
 	var values []fieldValue
 	reported := make(fieldNames)
 	isReportEntry := bytes.HasPrefix(text, []byte(`{"kind":`))
-	for name, raw := range jsonMembers(text) {
+	for name, raw := range o.members(text) {
 		if isReportEntry && slices.Contains(reportMembers, name) {
 			if due := jsonTexts(raw, true); name == "due" && due != nil {
 				values = append(values, fieldValue{peekStateField, string(api.StateDelayed)}, fieldValue{nextVisibleField, due[0]})
@@ -88,16 +90,18 @@ func (o *jsonLinesSource) parse(r *inputMessage, text []byte) error {
 // may expect that a member such as queue or count has an effect.
 var reportMembers = strings.Fields("kind account accountName queue topic subscription msg_id msg_uuid sent due confirmed bytes count there here")
 
-// jsonMembers iterates over the members of a JSON object, including members with duplicate names.
-func jsonMembers(object []byte) iter.Seq2[string, json.RawMessage] {
+// members iterates over the members of a valid JSON object, including members with duplicate names. A value is valid
+// only until the next member.
+func (o *jsonLinesSource) members(object []byte) iter.Seq2[string, json.RawMessage] {
 	return func(yield func(string, json.RawMessage) bool) {
-		d := json.NewDecoder(bytes.NewReader(object))
-		_, _ = d.Token() // cannot fail: the caller has validated the object
-		for d.More() {
-			var raw json.RawMessage
-			name, _ := d.Token()
-			_ = d.Decode(&raw)
-			if !yield(fmt.Sprint(name), raw) {
+		d := &o.decoder
+		d.Reset(bytes.NewBuffer(object), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+		_, _ = d.ReadToken() // no read can fail
+		for d.PeekKind() == '"' {
+			token, _ := d.ReadToken()
+			name := token.String()
+			raw, _ := d.ReadValue()
+			if !yield(name, raw) {
 				return
 			}
 		}
@@ -145,7 +149,7 @@ func jsonTexts(raw json.RawMessage, whole bool) []string {
 		return nil
 	case raw[0] == '"' && json.Unmarshal(raw, &text) == nil:
 		return []string{text}
-	case !whole && json.Unmarshal(raw, &list) == nil:
+	case !whole && raw[0] == '[' && json.Unmarshal(raw, &list) == nil:
 		var all []string
 		for _, one := range list {
 			all = append(all, jsonTexts(one, true)...)

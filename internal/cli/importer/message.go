@@ -188,13 +188,10 @@ func fieldOf(name string, topic bool) (inputField, error) {
 	if name == string(stateField) {
 		return stateField, nil
 	}
-	f, known := messageFieldsByName[normalName(name)]
+	normal := normalName(name)
+	f, known := messageFieldsByName[normal]
 	if !known {
-		f, known = inputFieldsByName[normalName(name)]
-	}
-	others := []string{string(delayField), string(secondsField)}
-	if topic {
-		others = []string{string(tagField), string(keyField)}
+		f, known = inputFieldsByName[normal]
 	}
 	switch {
 	case known && topic && (f == delayField || f == secondsField):
@@ -208,7 +205,11 @@ func fieldOf(name string, topic bool) (inputField, error) {
 	for _, f := range fields[:api.SentFields] {
 		all = append(all, f.Name)
 	}
-	all = append(all, others...)
+	if topic {
+		all = append(all, string(tagField), string(keyField))
+	} else {
+		all = append(all, string(delayField), string(secondsField))
+	}
 	text := fmt.Sprintf("%q is not a known field; the fields are %s", name, strings.Join(all, ", "))
 	if suggestion := nearest.Word(name, all); suggestion != "" {
 		text += fmt.Sprintf("; did you mean %q?", suggestion)
