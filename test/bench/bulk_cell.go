@@ -49,6 +49,7 @@ type cell struct {
 
 	cluster               *cluster
 	direct                *client.Client // prepares and observes, without a relay
+	loader                *client.Client // like direct, but only over TCP
 	source, target, topic string         // the names of two queues and a topic
 	filler                string         // as long as a body
 	cleanups              cleanups
@@ -141,6 +142,11 @@ func (c *cell) prepare() (err error) {
 			return err
 		}
 	}
+	c.loader, err = client.New("tcp://"+c.cluster.tcpAddress(), secretID, secretKey)
+	if err != nil {
+		return err
+	}
+	c.cleanups.add(func() { c.loader.Close() })
 	ctx, cancel := context.WithTimeout(context.Background(), bulkHangLimit)
 	defer cancel()
 	if err := c.row.prepare(c, ctx); err != nil || c.via.connect == nil {

@@ -160,10 +160,20 @@ func (c *cell) prepareBacklog(ctx context.Context) error {
 	if err := c.createQueues(ctx); err != nil {
 		return err
 	}
-	if err := c.sendWithSDK(ctx, c.direct.Queue(c.source), c.cluster.tcpAddress()); err != nil {
+	if err := c.fillQueue(ctx, c.source); err != nil {
 		return err
 	}
 	return c.awaitReady(ctx, c.source)
+}
+
+// fillOptions and TCP shorten the preparations, which take most of the time of a large table.
+var fillOptions = client.ProducerOptions{Batch: client.MaxWide, BatchBytes: maxBatchBytes}
+
+func (c *cell) fillQueue(ctx context.Context, name string) error {
+	if c.row.variant == withTransactions {
+		return c.sendWithSDK(ctx, c.direct.Queue(name), c.cluster.tcpAddress())
+	}
+	return c.produce(ctx, c.loader.Queue(name).NewProducer(fillOptions))
 }
 
 // prepareMove makes the source the dead-letter queue of the target, because SQS moves messages only from such a queue.
@@ -185,7 +195,7 @@ func (c *cell) prepareDeadLetters(ctx context.Context) error {
 	if err := errors.Join(c.createQueues(ctx), c.bindDeadLetters(ctx)); err != nil {
 		return err
 	}
-	if err := c.produce(ctx, q.NewProducer(client.ProducerOptions{})); err != nil {
+	if err := c.fillQueue(ctx, c.target); err != nil {
 		return err
 	}
 	for received := 0; received < c.count; {
@@ -241,7 +251,7 @@ func (c *cell) subscribeTarget(ctx context.Context) error {
 }
 
 func (c *cell) fillTopic(ctx context.Context) error {
-	return c.produce(ctx, c.direct.Topic(c.topic).NewProducer(client.ProducerOptions{}, client.PublishOptions{}))
+	return c.produce(ctx, c.loader.Topic(c.topic).NewProducer(fillOptions, client.PublishOptions{}))
 }
 
 // prepareReplay fills the rewind window of a topic before the target queue subscribes.
