@@ -88,8 +88,9 @@ func (m *MessageAttributes) Pack() PackedAttributes {
 	for _, entry := range m.textEntries() {
 		size += len(*entry.value)
 	}
-	isNoString := func(a TypedAttribute) bool { return a.Type != "String" }
-	if size == 0 && m.Sequence == 0 && m.Priority == PriorityNormal && !slices.ContainsFunc(m.Typed, isNoString) {
+	// Only strings can be headers. Checking that first saves building their map.
+	onlyStrings := !slices.ContainsFunc(m.Typed, func(a TypedAttribute) bool { return a.Type != "String" })
+	if size == 0 && m.Sequence == 0 && m.Priority == PriorityNormal && onlyStrings {
 		if headers, complete := m.asHeaders(); complete {
 			return packHeaders(headers)
 		}

@@ -213,20 +213,21 @@ func (h *guardedReply) onResult(r *Result, err error) {
 // source repeats it with the same transfer numbers.
 func (h *guardedReply) confirmShares(shares []api.Share) {
 	reply := &h.result.Reply
-	// A queue that is sharded by key gets up to thousands of shares from one source, which all require the same.
-	type path struct{ from, to api.ShardID }
-	places := make(map[path]int) // in required
+	// A queue that is sharded by key can get thousands of shares in one request. Shares with the same source and target
+	// wait for the same change, so each pair is confirmed once.
+	type pair struct{ from, to api.ShardID }
+	indexOf := make(map[pair]int) // index into required and confirmed
 	var required [][]mirroring.RequiredChange
 	for i, share := range shares {
-		p := path{share.From, share.Shard}
-		if _, known := places[p]; !known && reply.Errors[i] == nil {
-			places[p] = len(required)
+		p := pair{share.From, share.Shard}
+		if _, known := indexOf[p]; !known && reply.Errors[i] == nil {
+			indexOf[p] = len(required)
 			required = append(required, h.guard.mirrors.Required(share.Shard, share.From))
 		}
 	}
 	h.guard.mirrors.ConfirmShares(required, func(confirmed []bool) {
 		for i, share := range shares {
-			if reply.Errors[i] == nil && !confirmed[places[path{share.From, share.Shard}]] {
+			if reply.Errors[i] == nil && !confirmed[indexOf[pair{share.From, share.Shard}]] {
 				reply.Errors[i], reply.NextTransfers[i] = api.ErrSiteDown, 0
 			}
 		}

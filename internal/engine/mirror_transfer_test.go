@@ -45,7 +45,7 @@ func TestDegradedSourceIsReleasedAtOnce(t *testing.T) {
 	require.EqualValues(t, 1, p.a.do(deadLetter(0)).NextTransfer)
 }
 
-// A queue that is sharded by key gets a share for each run of messages, all from one source.
+// A queue that is sharded by key gets a new share wherever the shard changes from one message to the next.
 func TestSourceOfManySharesIsAskedOnce(t *testing.T) {
 	p := twoSites(t, api.SiteAsync, nil)
 	p.a.wire.source = api.SiteDegrade

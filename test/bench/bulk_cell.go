@@ -49,7 +49,7 @@ type cell struct {
 
 	cluster               *cluster
 	direct                *client.Client // prepares and observes, without a relay
-	loader                *client.Client // like direct, but only over TCP
+	loader                *client.Client // fills queues and topics over TCP, without a relay
 	source, target, topic string         // the names of two queues and a topic
 	filler                string         // as long as a body
 	cleanups              cleanups

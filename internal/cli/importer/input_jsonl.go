@@ -90,13 +90,13 @@ func (o *jsonLinesSource) parse(r *inputMessage, text []byte) error {
 // may expect that a member such as queue or count has an effect.
 var reportMembers = strings.Fields("kind account accountName queue topic subscription msg_id msg_uuid sent due confirmed bytes count there here")
 
-// members iterates over the members of a valid JSON object, including members with duplicate names. A value is valid
-// only until the next member.
+// members iterates over the members of a valid JSON object, including members with duplicate names. The next
+// iteration overwrites the value.
 func (o *jsonLinesSource) members(object []byte) iter.Seq2[string, json.RawMessage] {
 	return func(yield func(string, json.RawMessage) bool) {
 		d := &o.decoder
 		d.Reset(bytes.NewBuffer(object), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-		_, _ = d.ReadToken() // no read can fail
+		_, _ = d.ReadToken() // the object is valid, so no read can fail
 		for d.PeekKind() == '"' {
 			token, _ := d.ReadToken()
 			name := token.String()

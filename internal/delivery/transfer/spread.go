@@ -8,8 +8,8 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// maxSpread limits the messages in one Spread request to those of a full entry. An outbox needs two commits for a
-// request, so with fewer it falls behind a Producer, which can fill half an entry in each commit.
+// maxSpread limits the messages in one Spread request. Each request costs an outbox two commits, and a client.Producer
+// can publish 2,048 messages in each commit. So with a lower limit, the outbox would fall behind.
 const maxSpread = api.MaxSlots
 
 // Offer is the messages that an outbox has for a queue that needs copies of them, usually because it is on another set.
