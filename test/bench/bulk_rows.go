@@ -166,7 +166,7 @@ func (c *cell) prepareBacklog(ctx context.Context) error {
 	return c.awaitReady(ctx, c.source)
 }
 
-// fillOptions make large batches, because filling the queues takes most of the time of a run with many messages.
+// fillOptions has large batches, because filling the queues takes most of the time of a run with many messages.
 var fillOptions = client.ProducerOptions{Batch: client.MaxWide, BatchBytes: maxBatchBytes}
 
 func (c *cell) fillQueue(ctx context.Context, name string) error {
