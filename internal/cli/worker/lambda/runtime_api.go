@@ -84,12 +84,10 @@ func (a *API) Handler(process *Process) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET"+prefix+"invocation/next", func(w http.ResponseWriter, r *http.Request) { a.serveNext(w, r, process) })
 	mux.HandleFunc("POST"+prefix+"invocation/{id}/response", func(w http.ResponseWriter, r *http.Request) {
-		a.finish(r.PathValue("id"), readResponse(r))
-		accept(w)
+		a.acceptResult(w, r.PathValue("id"), readResponse(r))
 	})
 	mux.HandleFunc("POST"+prefix+"invocation/{id}/error", func(w http.ResponseWriter, r *http.Request) {
-		a.finish(r.PathValue("id"), result{err: readError(r)})
-		accept(w)
+		a.acceptResult(w, r.PathValue("id"), result{err: readError(r)})
 	})
 	mux.HandleFunc("POST"+prefix+"init/error", func(w http.ResponseWriter, r *http.Request) {
 		a.onInitError(readError(r))
@@ -114,9 +112,22 @@ func mayBeFromWebPage(r *http.Request) bool {
 
 // accept answers a result, even a late one. Any other status would make the official runtimes exit.
 func accept(w http.ResponseWriter) {
+	const body = `{"status":"OK"}`
 	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(http.StatusAccepted)
-	_, _ = io.WriteString(w, `{"status":"OK"}`) // the result counts even if the runtime is gone
+	_, _ = io.WriteString(w, body) // the result counts even if the runtime is gone
+	_ = http.NewResponseController(w).Flush()
+}
+
+// acceptResult is finish for a result that the runtime has posted. It answers before the invocation ends, because a
+// command that is stopping then closes the connection.
+func (a *API) acceptResult(w http.ResponseWriter, id string, r result) {
+	call, found := a.running.LoadAndDelete(id) // from here on, an exit of the process cannot replace the result
+	accept(w)
+	if found {
+		call.(*invocation).result <- r
+	}
 }
 
 // serveNext offers a runtime to the callers of Await, until one of them has an invocation for it.

@@ -100,3 +100,35 @@ func TestInitErrorIsReportedUnlessFromAWebPage(t *testing.T) {
 	}
 	require.EqualError(t, reported, "error: no module")
 }
+
+// slowConnection is a response that reaches the runtime only when its channel is closed.
+type slowConnection struct {
+	*httptest.ResponseRecorder
+	delivered chan struct{}
+}
+
+func (c slowConnection) Flush() { <-c.delivered }
+
+func TestInvocationEndsAfterItsResultIsAccepted(t *testing.T) {
+	for _, route := range []string{"/response", "/error"} {
+		synctest.Test(t, func(t *testing.T) {
+			api := NewAPI("arn", nil)
+			h := api.Handler(nil)
+			w := slowConnection{httptest.NewRecorder(), make(chan struct{})}
+			go func() {
+				event := serveRequest(h, httptest.NewRequest(http.MethodGet, routes+"invocation/next", nil))
+				id := event.Header().Get("Lambda-Runtime-Aws-Request-Id")
+				h.ServeHTTP(w, httptest.NewRequest(http.MethodPost, routes+"invocation/"+id+route, nil))
+			}()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			ended := make(chan error, 1)
+			go func() { _, err := api.Await(ctx).Invoke(ctx, []byte("{}")); ended <- err }()
+			synctest.Wait()
+			endedEarly := len(ended) > 0
+			close(w.delivered)
+			require.Equal(t, route == "/error", <-ended != nil)
+			require.False(t, endedEarly, "a stopping command would close the connection")
+		})
+	}
+}
